@@ -21,7 +21,7 @@ spec:
         prometheus.io/port: "4000"
         prometheus.io/path: /metrics
         # Restarts the pods with each release, even if the image tag is unchanged.
-        hexhub/chart-version: "0.12.0"
+        hexhub/chart-version: "0.13.0"
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -91,7 +91,7 @@ spec:
                   - sh
                   - -c
                   - |-
-                    running=$(hexhub --version); [ "$running" = "hexhub 0.12.0" ] || printf '{"level":"warning","event":"the image and the chart have different versions; set image.tag","image":"%s","chart":"0.12.0"}\n' "${running#hexhub }" >>/proc/1/fd/2; true
+                    running=$(hexhub --version); [ "$running" = "hexhub 0.13.0" ] || printf '{"level":"warning","event":"the image and the chart have different versions; set image.tag","image":"%s","chart":"0.13.0"}\n' "${running#hexhub }" >>/proc/1/fd/2; true
             preStop:
               # Endpoints are taken away while this waits; then SIGTERM drains.
               exec: {command: ["sleep", "5"]}

@@ -60,8 +60,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True):
 
     protocol: int = OLDEST
     """The oldest protocol it supports. The first release accepts only 1 here."""
-    speaks: int = 0
-    """The newest protocol it supports. The first release omits this and uses `protocol`."""
+    speaks: int = OLDEST
+    """The newest protocol it supports."""
     words: int = 1
     """The newest version of log entries that it reads. The name is part of the wire format."""
     cluster: str
@@ -180,7 +180,7 @@ class Link:
     @property
     def protocol(self) -> int:
         """The newest protocol version that both ends support."""
-        return min(PROTOCOL, self.peer.speaks or self.peer.protocol)
+        return min(PROTOCOL, self.peer.speaks)
 
     async def read(self, longest: int = FRAME_BYTES_MAX) -> bytes | None:
         """Read the next frame; None after a clean close. Raises LinkRefused, ConnectionError."""
@@ -264,7 +264,7 @@ async def _read_hello(link: Link) -> Hello:
         hello = _hello.decode(frame or b"")
     except DECODE_ERRORS:
         raise LinkRefused("the peer sent an unsupported handshake") from None
-    if hello.protocol > PROTOCOL or (hello.speaks or hello.protocol) < OLDEST:
+    if hello.protocol > PROTOCOL or hello.speaks < OLDEST:
         raise LinkRefused(
             f"{hello.name} speaks protocol {hello.protocol} (version {hello.version}), this node "
             f"{PROTOCOL}: run the same version on both"

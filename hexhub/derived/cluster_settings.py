@@ -11,12 +11,10 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from typing import Protocol
 
-import msgspec
 import structlog
 
 from cluster import Change, ClusterError, Member, Node
 from hexhub.clock import Clock
-from hexhub.domain.core import cluster_version
 from hexhub.domain.operations import member_settings, setting_differences
 from hexhub.domain.operations.member_settings import EffectiveValue, Published
 from hexhub.formats.configuration.strictness import REQUIRED_GROUP
@@ -29,7 +27,6 @@ INTERVAL_S = 1.0
 FILES_INTERVAL_S = 10.0
 PUBLISH_WAIT_S = 3.0
 STARTUP_POLL_S = 0.05
-CHANGED_DEFAULT = "HEXHUB_OIDC_MISSING_GROUPS"
 
 
 class LocalSource(Protocol):
@@ -84,22 +81,9 @@ class ClusterSettings:
         members = self.members()
         rows = {name: row for name, row in self._stored.items() if name in members}
         return Published(
-            rows=rows | {self.member: self._own_row()},
+            rows=rows | {self.member: self._local.row},
             voters=frozenset(name for name, each in members.items() if not each.replica),
         )
-
-    def _own_row(self) -> MemberSettings:
-        """Until the migration, omit a new default, which older members would report as a conflict."""
-        row = self._local.row
-        with self._node.store.view() as view:
-            if cluster_version.is_migrated(view):
-                return row
-        values = {
-            name: each
-            for name, each in row.values.items()
-            if each.explicit or name != CHANGED_DEFAULT
-        }
-        return msgspec.structs.replace(row, values=values)
 
     def differences(self) -> list[setting_differences.Difference]:
         """Compare the members. An unreachable replica is omitted: it may have been scaled down."""
@@ -167,7 +151,7 @@ class ClusterSettings:
                 await local.read_files()
             # Only the leader is certain to know a member that has just joined.
             departed = self._stored.keys() - self.members().keys() if node.leading else set()
-            row = self._own_row()
+            row = self._local.row
             is_due = departed or self._stored.get(self.member) != row
             if is_due and node.clustered and membership.is_member(node) and node.status().quorum:
                 await node.store.transact(member_settings.publish, row, departed)

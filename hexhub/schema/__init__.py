@@ -5,7 +5,7 @@ meaning or type of an existing one. Times are timezone-aware UTC datetimes. Chec
 bytes. `domain/cascade/table_lifecycles.py` declares how the rows of each table are deleted.
 """
 
-from hexhub.schema import migration_11  # noqa: F401 (registers the migration)
+from hexhub.schema import migration_11, migration_12  # noqa: F401 (registers the migrations)
 from hexhub.schema.accounts import (
     Email,
     ExpectedMember,

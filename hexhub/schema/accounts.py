@@ -43,8 +43,6 @@ class User(Record, kw_only=True):
     """The email templates that the user unsubscribed from."""
     token_generation: int = 0
     """Incremented to revoke the tokens that have no row (domain/auth/offline_tokens.py)."""
-    has_used_sso: bool = False
-    """A 0.11.0 member hides the email address of such a user, so a rewrite must retain it."""
     created_at: datetime
     updated_at: datetime
 

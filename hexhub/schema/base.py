@@ -9,7 +9,7 @@ import msgspec
 from cluster import Schema
 from hexhub import OLDEST_SUPPORTED
 
-schema = Schema(number=11, oldest_live=10, oldest_live_version=OLDEST_SUPPORTED)
+schema = Schema(number=12, oldest_live=11, oldest_live_version=OLDEST_SUPPORTED)
 
 PUBLIC = "hexpm"
 """The name of the public repository. Every other repository is an organization's."""

@@ -257,7 +257,7 @@ class RunningNode:
 
     def allow_public_packages(self) -> None:
         """Most tests publish publicly, so `create_user` takes this step for them."""
-        if self.root == ROOT:  # earlier releases allow them, and have no such route
+        if (self.root / "hexhub/schema/public_packages.py").exists():  # since 0.12.0
             self.operator("PUT", "/public-packages", allowed=True)
 
     def create_key(self, user: str, *permissions: str, name: str = "test") -> str:

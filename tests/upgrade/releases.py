@@ -23,6 +23,7 @@ V0_8_0 = "0ebc0afe0723adfb9a99b48653b4a94343d359c7"
 V0_9_0 = "1659325c3b9e1595634a8a30766c9edd020aaf8a"
 V0_10_0 = "92c983a46a75846203dc9944cb17dfe1db9d608a"
 V0_11_0 = "fabe2ff76bebb56640a27fd9775e0d5df7655951"
+V0_12_0 = "f0f83e336db04dabb11e11150ad6aba440ba4d6d"
 VERSIONS = {
     V0_1_0_INITIAL: "0.1.0",
     V0_1_0: "0.1.0",
@@ -36,6 +37,7 @@ VERSIONS = {
     V0_9_0: "0.9.0",
     V0_10_0: "0.10.0",
     V0_11_0: "0.11.0",
+    V0_12_0: "0.12.0",
 }
 """The version that each release reports, oldest first."""
 SCHEMAS = {
@@ -50,6 +52,7 @@ SCHEMAS = {
     "0.9.0": 8,
     "0.10.0": 9,
     "0.11.0": 10,
+    "0.12.0": 11,
 }
 ALL = tuple(VERSIONS)
 PREVIOUS = ALL[-1]

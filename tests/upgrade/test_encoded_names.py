@@ -11,6 +11,9 @@ import sys
 
 from tests.upgrade import encoded_names, releases
 
+RETIRED = {"table users.has_used_sso"}
+"""Fields that neither this release nor the previous one reads. Never reuse their names."""
+
 
 @releases.previous_and(releases.V0_5_0, releases.V0_6_0)
 def test_no_stored_field_or_message_tag_is_renamed_or_removed(release):
@@ -20,4 +23,4 @@ def test_no_stored_field_or_message_tag_is_renamed_or_removed(release):
     assert old["source"].startswith(str(code))
     examples = {"cluster message Knock", "hexhub message Put", "table keys.permissions.domain"}
     assert examples <= set(old["names"])
-    assert set(old["names"]) - encoded_names.describe() == set()
+    assert set(old["names"]) - encoded_names.describe() <= RETIRED

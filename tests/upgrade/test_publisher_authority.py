@@ -110,12 +110,9 @@ def test_a_rolling_upgrade(tmp_path, release):
             fill(old, issuer)
             jobs = Jobs(issuer)
             upgrade(new, members)
-            # The older member drops the stored authority when it pins the repository's ID.
             for node in (old, new):
                 jobs.check(node, WORKING, (201, 200))
             jobs.check(new, DEPARTED, 403)
-            refused = new.try_command("publisher", "reassign", "own", "1")
-            assert "until every cluster member runs" in refused.stderr
             upgrade(old, members)
             wait_for_migration(members)
             check_migrated(old, jobs)

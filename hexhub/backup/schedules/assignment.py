@@ -1,6 +1,6 @@
 """Records which voters have the backup settings, for `derived/assignment.py`.
 
-Unlike the members' published settings, this record outlasts a voter, and release 0.5.0 reads it.
+Unlike the members' published settings, this record outlasts a voter.
 """
 
 from __future__ import annotations

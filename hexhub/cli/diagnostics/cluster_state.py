@@ -21,8 +21,6 @@ def read_state(options: Options, *, objects: bool = False, probe: bool = False) 
         if options.is_remote and response.status >= 400:
             raise response.failure()
         raise Failed("the node did not report its state", ExitCode.UNAVAILABLE)
-    if "waits_for" in value:  # a starting 0.11.0 node omits the standard name
-        value.setdefault("waiting_for", value["waits_for"])
     return value
 
 

@@ -80,8 +80,6 @@ def publish(
         text = f"Staged {label} for approval: {url}" if staged else f"Published {label}: {url}"
         if response.status == 200 and not (staged or replace):
             state, text = "unchanged", f"{label} is unchanged"
-    elif message.startswith('"this exact release is already published'):  # from 0.11.0
-        state, url, text = "unchanged", None, f"{label} is unchanged"
     else:
         raise response.failure()
 

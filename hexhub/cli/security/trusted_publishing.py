@@ -124,8 +124,8 @@ def _path(package: str) -> str:
 
 
 def _owner_name(row: dict[str, Any]) -> str:
-    """A 0.11.0 node returns no owner, and neither does a package without releases."""
-    return str(row.get("owner") or "").partition(":")[2]
+    """A package without releases has no owner."""
+    return str(row["owner"] or "").partition(":")[2]
 
 
 owner_option = click.option(

@@ -24,7 +24,7 @@ from hexhub.cli.framework.node import Failed, Options, format_table, show
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.config import Config
 from hexhub.config.loading import CLOSED_UPSTREAM
-from hexhub.domain.accounts import publisher_authority, stopped_publishers
+from hexhub.domain.accounts import stopped_publishers
 from hexhub.domain.catalog import public_packages
 from hexhub.domain.core import cluster_version, settings
 from hexhub.domain.publishing import secret_scans
@@ -40,12 +40,15 @@ from hexhub.monitoring.findings.packages import check_public_choice
 from hexhub.node.wiring.components import bucket_of
 from hexhub.node.wiring.mirrors import key_loader, upstream_settings
 from hexhub.runtime.local.ownership import restore_ownership
-from hexhub.schema import PUBLIC, Package, schema
+from hexhub.schema import PUBLIC, Package, Publisher, Quota, schema
+from hexhub.schema.publisher_migration import derive_authority
 from hexhub.storage.caches import replica_cache
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3.client import check_extra
 from hexhub.storage.s3.storage import S3Storage
 
+EXPLICIT_CHOICES_SCHEMA = 11
+"""The first that stores the owners of publishers, and refuses public packages by default."""
 PAGES = ("reference/upgrade-notes.md", "archive/upgrade-notes.md")
 SHOWN_MAX = 50
 FULL_ARCHIVES_SCHEMA = 11
@@ -118,8 +121,10 @@ def _describe_downtime(found: Plan) -> str | None:
 
 def _detect_actions(config: Config, view: View) -> Iterator[Finding]:
     """Yield the actions of this release that `doctor` would list after the upgrade."""
-    # After the migration, or with a quota of zero, the hub already refuses them.
-    will_refuse = public_packages.is_allowed(view) and public_packages.choice(view) is None
+    # Since 0.12.0, or with a quota of zero, the hub already refuses them.
+    quota = view.get(Quota, PUBLIC)
+    is_refusing = view.schema_number >= EXPLICIT_CHOICES_SCHEMA or (quota and quota.packages == 0)
+    will_refuse = not is_refusing and public_packages.choice(view) is None
     has_packages = any(view.scan(Package, PUBLIC))
     yield from check_public_choice({"is_default": will_refuse, "has_packages": has_packages})
     yield from check_exposed_keys(secret_scans.exposed_keys(view, SYSTEM_CLOCK.now()))
@@ -141,7 +146,10 @@ def _describe_archives(config: Config, found: Plan) -> Iterator[str]:
 
 def _list_stopped_publishers(view: View) -> list[str]:
     now = SYSTEM_CLOCK.now()
-    notices = (stopped_publishers.describe(view, r, now) for r in publisher_authority.scan(view))
+    rows = view.scan(Publisher)
+    if view.schema_number < EXPLICIT_CHOICES_SCHEMA:
+        rows = (derive_authority(view, row) for row in rows)
+    notices = (stopped_publishers.describe(view, row, now) for row in rows)
     return [notice.message for notice in notices if notice]
 
 

@@ -16,7 +16,6 @@ from hexhub.domain.accounts import (
     approvals_eligibility,
     grant_kinds,
     orphaned_packages,
-    publisher_authority,
     stopped_publishers,
 )
 from hexhub.domain.accounts.grant_kinds import CANCELED, REPORTED, Entry
@@ -99,7 +98,6 @@ def offboard(
     memberships must still exist.
     """
     tx.mark_revocation()
-    publisher_authority.settle(tx, tx.find(Publisher, "grant", f"user:{username}"))
     stopped_publishers.report_user(tx, username, organization, now)
     created: dict[str, list[Entry]] = {}
     for entry in grant_kinds.created_by(tx, username, now, organization):

@@ -20,7 +20,6 @@ from hexhub.domain.core import (
     audit,
     audit_params,
     change_notices,
-    cluster_version,
     mail_queue,
     settings,
     validation,
@@ -74,8 +73,7 @@ def create(
         raise Invalid({"name": "has already been taken"})
     organization = Organization(name=name, created_at=now, updated_at=now)
     tx.put(organization)
-    if cluster_version.is_migrated(tx):
-        tx.put(PublishingRules(repository=name, immutable_releases=True))
+    tx.put(PublishingRules(repository=name, immutable_releases=True))
     if admin is not None:
         first = users.find(tx, admin).username
         tx.put(Membership(organization=name, username=first, role="admin"))

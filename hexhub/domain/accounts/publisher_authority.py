@@ -6,36 +6,18 @@ revocation, so a stopped publisher restarts only when its own account regains ac
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from datetime import datetime
 
 from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import sso_confirmation
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.governance import governing_organization
 from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import PUBLIC, Membership, Organization, Owner, Publisher, User
-from hexhub.schema.publisher_migration import derive_authority
 from hexhub.schema.trusted_publishing import NO_GRANTOR, to_grantor
-
-
-def load(view: View, stored: Publisher) -> Publisher:
-    """Return a publisher with its authority, which an older member neither stores nor retains."""
-    return stored if cluster_version.is_migrated(view) else derive_authority(view, stored)
-
-
-def scan(view: View, *prefix: str) -> list[Publisher]:
-    """Return the publishers of a package, a repository or the hub, with their authority."""
-    return [load(view, row) for row in view.scan(Publisher, *prefix)]
-
-
-def settle(tx: Transaction, rows: Iterable[Publisher]) -> None:
-    """Until the migration, store the derived owners before a change that would alter them."""
-    for row in () if cluster_version.is_migrated(tx) else list(rows):
-        tx.put(load(tx, row))
 
 
 def to_name(account: str) -> str:
@@ -52,7 +34,7 @@ def list_users(row: Publisher) -> set[str]:
 def list_job_grantors(view: View, actor: Actor, repository: str) -> set[str]:
     """Return the accounts that grant a job access to a repository."""
     rows = (view.get(Publisher, e.repository, e.package, e.publisher_id) for e in actor.job)
-    return {to_name(load(view, row).grantors.get(repository, "")) for row in rows if row} - {""}
+    return {to_name(row.grantors.get(repository, "")) for row in rows if row} - {""}
 
 
 def owner_problem(view: View, row: Publisher, now: datetime | None) -> str | None:
@@ -184,7 +166,7 @@ def transfer(tx: Transaction, package: str, organization: str, now: datetime) ->
 
     The others stop, because offboarding transfers the packages of a departed user.
     """
-    for row in scan(tx, PUBLIC, package):
+    for row in list(tx.scan(Publisher, PUBLIC, package)):
         is_personal = row.acts_for.startswith("user:")
         member = tx.get(Membership, organization, to_name(row.acts_for)) if is_personal else None
         if member and member.role == "admin" and owner_problem(tx, row, now) is None:

@@ -62,7 +62,7 @@ def report_deleted_owner(tx: Transaction, owned: Iterable[Owner], now: datetime)
 def _find_for_package(
     view: View, repository: str, package: str, now: datetime, readers: str | None = None
 ) -> Iterator[ChangeNotice]:
-    for row in publisher_authority.scan(view, repository, package):
+    for row in view.scan(Publisher, repository, package):
         yield describe(view, row, now, readers) or _describe_working(view, row, readers)
 
 
@@ -73,7 +73,7 @@ def _find_for_user(
     for owned in view.find(Owner, "user", username, *filter(None, [organization])):
         yield from _find_for_package(view, owned.repository, owned.package, now, readers)
     # No index has the grantors, and a reassignment or hub.yaml can name others than the creator.
-    for row in publisher_authority.scan(view):
+    for row in view.scan(Publisher):
         if organization not in (None, *row.fetches):
             continue
         if username not in publisher_authority.list_users(row):

@@ -77,7 +77,7 @@ def _active_owner(view: View, owner: str, key: Key | None = None) -> Actor | Non
 
 def _job_grants(view: View, owner: Actor, key: Key, now: datetime) -> list[JobGrant]:
     issued, event = set(key.permissions), key.restricted_event
-    rows = (publisher_authority.load(view, row) for row in job_publishers.publishers_of(view, key))
+    rows = job_publishers.publishers_of(view, key)
     return [
         JobGrant(
             row.repository,

@@ -23,7 +23,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
-from hexhub.schema import PUBLIC, Organization, Owner, Package, Publisher, User
+from hexhub.schema import PUBLIC, Organization, Owner, Package, User
 from hexhub.schema.access_types import LEVELS, Level
 
 FULL: Level = "full"
@@ -89,7 +89,6 @@ def put(
     # also for a transfer to a maintainer: a package without a full owner cannot be managed
     if wanted != FULL and must_have_full and not any(owner.level == FULL for owner in retained):
         raise Invalid({"username": "cannot demote the last full owner of a package"})
-    publisher_authority.settle(tx, tx.scan(Publisher, repository, name))
     former = _leave_organization(tx, origin, package, others, now) if transfer else None
     if transfer:
         if isinstance(account, Organization) and repository == PUBLIC:
@@ -186,7 +185,6 @@ def remove(
     others = [other for other in all_of(tx, package) if other.username != username]
     if problem := removal_problem(owner, others):
         raise Invalid({"username": problem})
-    publisher_authority.settle(tx, tx.scan(Publisher, repository, name))
     former = _leave_organization(tx, origin, package, [owner], now)
     tx.delete(owner)
     stopped_publishers.report_package(tx, repository, name, now)

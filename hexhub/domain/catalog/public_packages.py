@@ -9,10 +9,10 @@ from __future__ import annotations
 from datetime import datetime
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version, settings
+from hexhub.domain.core import audit, settings
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
-from hexhub.schema import PUBLIC, Quota, Setting
+from hexhub.schema import PUBLIC, Setting
 from hexhub.schema.public_packages import ALLOW, PUBLIC_PACKAGES, REFUSE
 
 ALLOW_COMMAND = "hexhub package public allow"
@@ -31,10 +31,7 @@ def choice(view: View) -> str | None:
 
 def is_allowed(view: View) -> bool:
     """Whether the hub accepts a new public package."""
-    if cluster_version.is_migrated(view):
-        return choice(view) == ALLOW
-    quota = view.get(Quota, PUBLIC)  # every member must give the same result
-    return quota is None or quota.packages != 0
+    return choice(view) == ALLOW
 
 
 def check_new(view: View, repository: str) -> None:
@@ -44,12 +41,9 @@ def check_new(view: View, repository: str) -> None:
 
 
 def put(tx: Transaction, origin: Origin, value: object, now: datetime) -> None:
-    """Store the choice. Raises Invalid, MemberTooOld."""
+    """Store the choice. Raises Invalid."""
     if value not in (ALLOW, REFUSE):
         raise Invalid({PUBLIC_PACKAGES: f"must be {ALLOW} or {REFUSE}"})
-    # Allowing them before the migration avoids an interruption, and older members already do so.
-    if value == REFUSE or not is_allowed(tx):
-        cluster_version.require_migrated(tx, "this choice for public packages")
     if choice(tx) != value:
         tx.put(Setting(name=PUBLIC_PACKAGES, value=str(value).encode()))
         audit.record(tx, origin, f"public_packages.{value}", {}, now)

@@ -11,7 +11,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import organizations, pending_members, permissions
 from hexhub.domain.accounts.approvals_eligibility import approvers, still_valid, warn_of_lockout
 from hexhub.domain.catalog import packages
-from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Errors, Forbidden, Invalid, NotFound
@@ -164,8 +164,6 @@ def change(
         errors["immutable_releases"] = "must be true or false"
     if errors:
         raise Invalid(errors)
-    if immutable and not rules.immutable_releases:
-        cluster_version.require_migrated(tx, "immutable releases")
     changed = msgspec.structs.replace(
         rules,
         secret_scan=given.get("secret_scan", rules.secret_scan),

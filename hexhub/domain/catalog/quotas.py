@@ -13,7 +13,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.accounts import organizations
 from hexhub.domain.catalog import public_packages
-from hexhub.domain.core import audit, change_notices, cluster_version
+from hexhub.domain.core import audit, change_notices
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, NotFound
@@ -69,7 +69,7 @@ def put(
     before, item = tx.get(Quota, repository), f"the quota of {repository}"
     change_notices.note_replaced(tx, item, _describe, None if quiet else before, quota)
     tx.put(quota)
-    if (repository, packages) == (PUBLIC, 0) and cluster_version.is_migrated(tx):
+    if (repository, packages) == (PUBLIC, 0):
         public_packages.put(tx, origin, REFUSE, now)
         convert_zero_quota(tx)
     if quota.bytes and quota.bytes <= used_bytes:  # a limit of 0 is deliberate

@@ -59,7 +59,7 @@ def after_resume(current: frozenset[str]) -> frozenset[str]:
 
 
 def store(tx: Transaction, user: User, active: Set[str], now: datetime) -> User:
-    """Set the sources that suspend the account, and the timestamps that release 0.1 reads."""
+    """Set the sources that suspend the account, and the timestamps that `sources` also reads."""
     user = replace(
         user,
         disabled=bool(active),
@@ -68,7 +68,7 @@ def store(tx: Transaction, user: User, active: Set[str], now: datetime) -> User:
         updated_at=now,
     )
     tx.put(user)
-    # A timestamp other than `now` keeps an older member from lifting the suspension.
+    # A timestamp other than `now` does not mark a source, so it cannot replace the administrator's.
     earlier = now - timedelta(microseconds=1)
     marker = earlier if ADMINISTRATOR in active else now
     for account in list(tx.find(ScimAccount, "user", user.username)):

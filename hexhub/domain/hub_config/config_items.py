@@ -19,7 +19,7 @@ from hexhub.domain.accounts import (
     sso_confirmation,
 )
 from hexhub.domain.catalog import public_packages, publishing_rules, quotas
-from hexhub.domain.core import cluster_version, validation
+from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import publisher_items, upstream_items, webhooks_items
 from hexhub.domain.lifecycle import retention
@@ -82,8 +82,6 @@ class Kind:
     remove: Callable[[Transaction, Origin, Name, datetime], object] | None
     defaults: tuple[object, ...] = ()
     """Values that are equivalent to the item's absence."""
-    is_broken: Callable[[View, Name], bool] = lambda view, name: False
-    """Whether an item must be written again although its value is unchanged."""
     near: Callable[[View, Name], Iterable[tuple[Name, Any]]] | None = None
     """Lists a few items, among them the named one if it exists. For kinds with many items."""
 
@@ -230,10 +228,10 @@ def _put_quota(tx: Transaction, origin: Origin, name: Name, value: Any, now: dat
     quotas.put(tx, origin, name[0], value.get("bytes"), value.get("packages"), now, quiet=True)
 
 
-def convert_zero_quota(view: View, wanted: dict[str, Parts]) -> dict[str, Parts]:
+def convert_zero_quota(wanted: dict[str, Parts]) -> dict[str, Parts]:
     """Replace a public quota of zero packages with the items that the hub stores for it."""
     quota = wanted["quota"].get((PUBLIC,), {})
-    if quota.get("packages") != 0 or not cluster_version.is_migrated(view):
+    if quota.get("packages") != 0:
         return wanted
     if wanted[PUBLIC_PACKAGES].get((), REFUSE) != REFUSE:
         raise Invalid({"public_packages": "conflicts with the quota of 0 packages: delete one"})
@@ -322,8 +320,7 @@ def _publishing(field: str, default: object, *, of_package: bool = False) -> Kin
 
 
 def _mutable_organizations(view: View) -> Iterator[tuple[Name, Any]]:
-    """Before the migration no organization has the rule, and older members refuse its key."""
-    for row in view.scan(Organization) if cluster_version.is_migrated(view) else ():
+    for row in view.scan(Organization):
         if not publishing_rules.get_rules(view, row.name).immutable_releases:
             yield (row.name,), False
 
@@ -539,7 +536,6 @@ KINDS = (
         _publishing("immutable_releases", True),
         there=_mutable_organizations,
         remove=None,
-        is_broken=lambda view, name: not cluster_version.is_migrated(view),
     ),
     _publishing("approvals", 0, of_package=True),
     _publishing("secret_scan_ignore", [], of_package=True),

@@ -321,7 +321,7 @@ def _run(
 ) -> Iterator[tuple[Step, Change | None]]:
     """Find and run one step at a time, because each may depend on those before it."""
     # An apply that an earlier release left unfinished lacks the newer kinds.
-    wanted = config_items.convert_zero_quota(tx, {kind.word: {} for kind in KINDS} | wanted)
+    wanted = config_items.convert_zero_quota({kind.word: {} for kind in KINDS} | wanted)
     resolved: dict[str, Mapping[Name, tuple[Any, Record]]] = {
         HOOK: webhooks_items.resolve_all(tx, wanted[HOOK], box, now),
         UPSTREAM: upstream_items.resolve_all(tx, wanted[UPSTREAM], box, now),
@@ -361,7 +361,7 @@ def _puts(
         items = wanted[kind.word]
         order = _built_in_first if kind.word == "issuer" else _administrators_first
         for name, value in sorted(items.items(), key=order):
-            same = steps.has_value(view, kind, current.including(kind, name), name, value)
+            same = steps.has_value(kind, current.including(kind, name), name, value)
             bind = members.to_bind[name] if kind.word == "member" else ()
             unbind = members.to_unbind[name] if kind.word == "member" else ()
             if same and (kind.word, name) in managed and not (bind or unbind):

@@ -14,13 +14,11 @@ from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import grants, publisher_authority, stopped_publishers
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.managed_items import get_managed
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers, removed_publishers
 from hexhub.domain.trusted_publishing.config_values import (
-    AUTHORITY,
     export_value,
     name_of,
     value_of,
@@ -36,7 +34,7 @@ Name = tuple[str, ...]
 def list_current(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
     """Yield one entry for each distinct publisher."""
     by_name: dict[Name, list[Publisher]] = {}
-    for row in publisher_authority.scan(view, *prefix):
+    for row in view.scan(Publisher, *prefix):
         by_name.setdefault(name_of(row), []).append(row)
     return ((name, export_value(_best(view, rows))) for name, rows in by_name.items())
 
@@ -149,10 +147,6 @@ def put(
     if edited and (former := _matching(tx, edited)):
         row = _with_former_authority(tx, row, _best(tx, former, now), value)
         removed_publishers.record_edit(tx, former[0], now)
-    is_named = any(field in value for field in AUTHORITY)
-    is_stopped = any(publisher_authority.find_problems(tx, row, now))
-    if row != default and (is_named or is_stopped):  # an older member would derive the default
-        cluster_version.require_migrated(tx, "the owner and the grantors of a trusted publisher")
     publishers.insert(tx, origin, row)
 
 

@@ -95,7 +95,7 @@ class Put(_Step, frozen=True, kw_only=True):
         name = _current_name(tx, kind, self.name)
         managed = managed_row(self.kind, name, now)
         existing = current.including(kind, name)
-        same = has_value(tx, kind, existing, name, self.value)
+        same = has_value(kind, existing, name, self.value)
         if self.kind == PUBLISHER and not same and self.replaces is None:
             with naming_errors(self.kind, name):
                 if publisher_items.skip_reason(tx, name, self.value, now):
@@ -162,12 +162,11 @@ def _current_name(view: View, kind: Kind, name: Name) -> Name:
     return managed_members.resolve(view, name) if kind.word == "member" else name
 
 
-def has_value(view: View, kind: Kind, existing: Parts, name: Name, value: Any) -> bool:
+def has_value(kind: Kind, existing: Parts, name: Name, value: Any) -> bool:
     """Whether an item needs no change."""
     if kind.word == PUBLISHER:  # its name has every field that an apply changes
         return name in existing
-    same = (existing[name] == value) if name in existing else (value in kind.defaults)
-    return same and not kind.is_broken(view, name)
+    return (existing[name] == value) if name in existing else (value in kind.defaults)
 
 
 @contextmanager

@@ -97,7 +97,7 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
 
 
 def _fetch_grants(view: View, username: str) -> Iterator[Grant]:
-    for row in publisher_authority.scan(view):
+    for row in view.scan(Publisher):
         for repository, grantor in row.grantors.items():
             if grantor in (f"user:{username}", f"admin:{username}"):
                 yield grants.from_fetch_access(row, repository)
@@ -189,8 +189,6 @@ def concerns(view: View, now: datetime) -> list[Concern]:
     for entry in _active(view, grant_kinds.entries(view, now), now):
         grant, row, restart = entry.grant, entry.row, None
         if isinstance(row, Publisher):
-            row = publisher_authority.load(view, row)
-            grant = grants.from_publisher(view, row)
             if reason := _access_problem(view, row, now):
                 restart = stopped_publishers.restart_command(view, row, now)
             else:
@@ -208,7 +206,7 @@ def concerns(view: View, now: datetime) -> list[Concern]:
 def list_stopped_publishers(view: View, now: datetime) -> list[Concern]:
     """Return the trusted publishers that lack access, and whose owner or a grantor SSO blocks."""
     found = []
-    for row in publisher_authority.scan(view):
+    for row in view.scan(Publisher):
         names = publisher_authority.list_users(row)
         is_blocked = any(sso_confirmation.blocked_since(view, name, now) for name in names)
         if is_blocked and (problem := _access_problem(view, row, now)):

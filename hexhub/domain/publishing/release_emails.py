@@ -10,7 +10,7 @@ from itertools import islice
 from cluster import Transaction, View
 from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import packages, publishing_rules, resolver
-from hexhub.domain.core import cluster_version, mail_queue
+from hexhub.domain.core import mail_queue
 from hexhub.domain.core.actors import Actor
 from hexhub.schema import PUBLIC, Package, ProjectLock, ProjectRelease, Release
 
@@ -39,9 +39,8 @@ def announce_revert(
     tx: Transaction, actor: Actor, package: Package, release: Release, now: datetime
 ) -> None:
     """Queue the email about a revert. Call it while the release and its owners still exist."""
-    if cluster_version.is_migrated(tx):  # an older member would send it as "published"
-        values = {"publisher": actor.name or "", "reverted_at": _format_time(now)}
-        _queue_with_pins(tx, package, release, values | _identify(release), now)
+    values = {"publisher": actor.name or "", "reverted_at": _format_time(now)}
+    _queue_with_pins(tx, package, release, values | _identify(release), now)
 
 
 def replacement_date(release: Release, now: datetime) -> str:

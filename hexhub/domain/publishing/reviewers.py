@@ -9,7 +9,6 @@ from hexhub.domain.accounts import (
     approvals_eligibility,
     grants,
     permissions,
-    publisher_authority,
     users,
 )
 from hexhub.domain.catalog import publishing_rules
@@ -123,8 +122,8 @@ def find_ci_shortages(view: View, repository: str, package: str = "") -> list[Ci
     authors: dict[tuple[str, str, str, str | None], set[str]] = {}
     for row in (row for prefix in prefixes for row in view.scan(Publisher, *prefix)):
         if ":" not in row.package:  # a project has no releases
-            owner = publisher_authority.load(view, row).acts_for
-            behind = Actor(creators=(grants.creator(view, row.created_by, row.created_at), owner))
+            creator = grants.creator(view, row.created_by, row.created_at)
+            behind = Actor(creators=(creator, row.acts_for))
             key = (row.repository, row.package, row.issuer, row.about)
             authors.setdefault(key, set()).update(behind.accountable)
     found: dict[str, CiShortage] = {}

@@ -343,7 +343,7 @@ def sync_roles(
     if user is None:
         return []
     for row in [row for row in tx.scan(UserGroups, username) if _is_superseded(tx, row)]:
-        tx.delete(row)  # an older member would count it
+        tx.delete(row)  # it no longer counts
     wanted, existing, full = (
         derive_roles(tx, username, given_by),
         _current_roles(tx, username),

@@ -30,7 +30,7 @@ from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.sso import blocks
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration.durations import parse_duration
-from hexhub.schema import Setting, SsoExemption, User
+from hexhub.schema import Publisher, Setting, SsoExemption, User
 
 OFF = "off"
 HOUR = timedelta(hours=1)
@@ -121,7 +121,7 @@ def personal_keys(view: View, username: str, now: datetime) -> list[str]:
 
 def select_affected(view: View, accounts: Iterable[User], now: datetime) -> list[str]:
     """Name the users whom a block affects. SCIM creates many accounts that are never used."""
-    rows = publisher_authority.scan(view)
+    rows = view.scan(Publisher)
     lenders = {name for row in rows for name in publisher_authority.list_users(row)}
     return [
         user.username

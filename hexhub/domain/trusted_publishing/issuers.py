@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import publisher_authority
 from hexhub.domain.auth import job_keys
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
@@ -78,7 +77,7 @@ def remove(tx: Transaction, origin: Origin, name: str, now: datetime) -> int:
     row = find(tx, name)
     publishers = list(tx.find(Publisher, "job", name))
     for each in publishers:
-        removed_publishers.record(tx, publisher_authority.load(tx, each), now)
+        removed_publishers.record(tx, each, now)
     job_keys.delete_publishers(tx, publishers, now)
     if name == GITHUB.name:
         tx.put(Issuer(name=name, url="", kind=row.kind, created_at=now))

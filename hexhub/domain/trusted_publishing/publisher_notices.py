@@ -93,8 +93,7 @@ def _find_remaining(
     view: View, ended: Publisher, now: datetime, fetched: str | None
 ) -> Iterator[ChangeNotice]:
     # A job's key combines the permissions of all matching publishers, also those of other packages.
-    for stored in view.find(Publisher, "job", ended.issuer, ended.about):
-        row = publisher_authority.load(view, stored)
+    for row in view.find(Publisher, "job", ended.issuer, ended.about):
         if not ci_claims.overlaps(row.kind, _expected(row), _expected(ended)):
             continue
         if publisher_authority.owner_problem(view, row, now):

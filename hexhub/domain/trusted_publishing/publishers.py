@@ -19,7 +19,7 @@ from hexhub.domain.accounts import effective_credentials, permissions, publisher
 from hexhub.domain.accounts.job_publishers import PROJECT
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core import audit, audit_params, cluster_version, validation
+from hexhub.domain.core import audit, audit_params, validation
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
@@ -77,7 +77,7 @@ class NotGranted:
 
 def of_package(view: View, repository: str, package: str) -> list[Publisher]:
     """The publishers of a package, oldest first."""
-    return publisher_authority.scan(view, repository, package)
+    return list(view.scan(Publisher, repository, package))
 
 
 def find(view: View, repository: str, package: str, id: str) -> Publisher:
@@ -85,7 +85,7 @@ def find(view: View, repository: str, package: str, id: str) -> Publisher:
     row = view.get(Publisher, repository, package, id)
     if row is None:
         raise NotFound(f"no publisher {id} of {package}")
-    return publisher_authority.load(view, row)
+    return row
 
 
 def pending(view: View, organization: str) -> list[Publisher]:
@@ -124,7 +124,6 @@ def add(
             raise Forbidden(
                 "Only a hub administrator can name a publisher's owner. Omit the owner."
             )
-        cluster_version.require_migrated(tx, "a named owner for a trusted publisher")
         row = with_named_owner(tx, row, owner, now)
     # A duplicate would outlive the removal of the original.
     for old in of_package(tx, repository, row.package):
@@ -310,8 +309,7 @@ def exchange(
     event = ci_claims.restricted_event(issuer.kind, claims)
     matches: list[Publisher] = []
     problems: list[str] = []
-    for stored in named:
-        row = publisher_authority.load(tx, stored)
+    for row in named:
         expected = ExpectedClaims(row.claims, row.workflow, row.environment, row.pinned)
         why = ci_claims.mismatch_reason(issuer.kind, expected, claims)
         fetch = only.resource if only is not None and only.domain == "repository" else None
@@ -334,7 +332,7 @@ def exchange(
             _pin(tx, row, pins)
     # Unused publishers, also those of other packages, would admit the name's next owner.
     for row in candidates[:MATCHES_MAX] if pins else ():
-        _pin(tx, publisher_authority.load(tx, row), pins)
+        _pin(tx, row, pins)
     issued = [
         _key(tx, rows, issuer, claims, secret_hash, position, now, only)
         for position, rows in enumerate(by_owner.values())

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from cluster import Transaction, View
 from hexhub.domain.accounts import permissions, publisher_authority
 from hexhub.domain.accounts.publisher_authority import account_problem, list_full_owners
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.trusted_publishing import publisher_notices, publishers
@@ -33,7 +32,6 @@ def reassign(
 
     Without `owner`, a working publisher keeps its owner. Only the operator's routes call this.
     """
-    cluster_version.require_migrated(tx, "the reassignment of trusted publishers")
     row = publishers.find(tx, repository, package, id)
     for name in fetches:
         if name not in row.fetches:
@@ -84,7 +82,6 @@ def revoke_fetch(
     """
     if not origin.operator:
         permissions.require_access(tx, origin.actor, organization, "admin")
-    cluster_version.require_migrated(tx, "the revocation of a publisher's fetch access")
     row = tx.get(Publisher, repository, package, id)
     if row is None or organization not in row.fetches:
         raise NotFound(f"no publisher {id} of {package} fetches from {organization}")
@@ -101,7 +98,7 @@ def list_grants(view: View, organization: str) -> list[Publisher]:
     """Return the publishers of other accounts that have a grant for a repository. Use a thread."""
     return [
         row
-        for row in publisher_authority.scan(view)
+        for row in view.scan(Publisher)
         if row.grantors.get(organization, NO_GRANTOR) != NO_GRANTOR
         and (row.acts_for != f"org:{organization}" or row.grantors[organization] != row.acts_for)
     ]

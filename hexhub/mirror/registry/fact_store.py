@@ -1,7 +1,7 @@
 """Stores the facts and removals of an upstream's releases.
 
 A record applies on this node immediately and is replicated in the background, so no read waits for
-a commit or needs a quorum. `UpstreamRemoval` retains the format that 0.4.0 reads.
+a commit or needs a quorum.
 """
 
 from __future__ import annotations

@@ -36,7 +36,7 @@ def check_grants(rows: list[dict[str, Any]]) -> Iterator[Finding]:
         problem = f'{grant["kind"]} "{grant["name"]}"{owner} {grant["reason"]}'
         is_known = grant["created_by"].partition(":")[0] in ("user", "operator")
         fix = f"replace or remove it: {grant['command']}"
-        if restart := grant.get("restart_command"):  # a 0.11.0 node has none
+        if restart := grant["restart_command"]:
             fix = f"remove it with `{grant['command']}`, or restart it with: {restart}"
         yield Finding("grants", "note", problem, fix, "" if is_known else "unknown_creators")
 

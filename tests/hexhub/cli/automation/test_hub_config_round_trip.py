@@ -349,19 +349,3 @@ async def test_a_preview_prints_only_the_changed_fields(hubs, tmp_path, upstream
     assert (
         rekeyed.out == '~ upstream oban: public_key changed, packages (not set) -> ["oban_pro"]\n'
     )
-
-
-async def test_an_earlier_cli_receives_only_the_keys_that_it_knows(hubs):
-    node, _ = hubs
-    await run(node, "publisher add acme/fresh --claim repository=acme/fresh")
-    await run(node, "package public allow")
-    admin = await node.hub.user("root", admin=True, permissions=("admin",))
-
-    async def export(version):
-        agent = {"User-Agent": f"HexHub/{version} (cli)"}
-        response = await admin.request("GET", "/api/admin/setup", headers=agent)
-        keys = [key.encode() in response.body for key in ("grantors", "public_packages")]
-        return keys, "upgrade the CLI" in response.headers["X-Hex-Message"]
-
-    assert await export("0.11.0") == ([False, False], True)
-    assert await export("0.12.0") == await export("0.110.0") == ([True, True], False)

@@ -213,7 +213,7 @@ def test_a_node_without_the_current_data_reports_no_success(inactive):
 
 
 def test_the_upgrade_page_marks_each_action_under_its_release():
-    sections = "".join(each.read_text() for each in PAGES).split("\n## Upgrade ")
+    sections = "".join(each.read_text() for each in PAGES).split("\n## Upgrade ")[1:]
     for name, action in upgrade.ACTIONS.items():
         if name != "mixed_versions":  # this is the procedure itself
             (text,) = [each for each in sections if action.release in each.partition("\n")[0]]

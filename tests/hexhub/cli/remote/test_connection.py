@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from hexhub import OLDEST_SUPPORTED
 from hexhub.cli.common import http_client, urls
 from hexhub.cli.common.failures import Failed
 from hexhub.cli.common.transport import Request
@@ -96,7 +97,7 @@ def test_pagination_loop_fails(mock):
         ((403, {"message": "not permitted"}), 4, "not permitted"),
         ((403, "<html>"), 4, "not from the HexHub API"),
         ((200, "<html>Sign in"), 6, "not from the HexHub API"),
-        ((404, {"message": "Page not found"}), 6, "0.11.0 or later"),
+        ((404, {"message": "Page not found"}), 6, f"{OLDEST_SUPPORTED} or later"),
         ((404, {"message": "Page not found"}, {"X-HexHub-Admin-API": "1"}), 3, "not found"),
         ((413, "<html>"), 1, "size limit"),
         ((429, {"message": "slow down"}, {"Retry-After": "900"}), 6, "retry in 900 s"),

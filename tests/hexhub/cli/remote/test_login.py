@@ -10,6 +10,7 @@ from datetime import timedelta
 import msgspec
 import pytest
 
+from hexhub import OLDEST_SUPPORTED
 from hexhub.cli.common.transport import Request
 from hexhub.cli.remote import admin_transport, credentials, oauth
 from hexhub.cli.remote.credentials import CredentialFile, Login
@@ -173,7 +174,7 @@ async def test_disabled_api_is_reported_before_the_device_flow(tmp_path, home):
 def test_login_to_an_older_hub(mock):
     output = mock.reply(404, {"message": "Page not found"}).run("login")
     assert output.code == 6
-    assert "0.11.0 or later" in output.err
+    assert f"{OLDEST_SUPPORTED} or later" in output.err
 
 
 def test_polling_survives_an_outage_and_an_unusable_session_is_revoked(mock, delays):

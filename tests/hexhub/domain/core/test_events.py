@@ -103,7 +103,6 @@ NOT_CHANGES = {
     "address_matches.assign": "a suspension through the match has a record",
     "address_matches.record": "a suspension through the match has a record",
     "address_matches.record_batch": "a suspension through the match has a record",
-    "publisher_authority.settle": "stores the owner that already applies",
     "publisher_authority.set_first_owner": "its caller records the release or the move",
     "publisher_authority.transfer": "its caller records the transfer",
     "removed_publishers.record": "a part of a change",

@@ -9,7 +9,6 @@ import yaml
 
 import hexhub
 from hexhub import schema as s
-from hexhub.domain.core import cluster_version
 from hexhub.domain.publishing import admission
 from hexhub.services.mail import text
 from tests.hexhub.browser import Browser
@@ -130,16 +129,6 @@ async def test_a_hub_yaml_that_omits_the_rule_leaves_it_unchanged(node, hub, mar
         assert (await node("apply", "-f", str(file), "--prune")).code == 0
         assert is_immutable(hub) == value
     assert ("immutable_releases: false" in (await node("export")).out) == (not value)
-
-
-async def test_an_organization_from_before_the_migration_stays_mutable(hub, monkeypatch):
-    mara = await hub.user("mara")
-    with monkeypatch.context() as patch:
-        patch.setattr(cluster_version, "is_migrated", lambda view: False)
-        await hub.organization("acme", mara)
-    await mara.publish(package("core"), repository="acme")
-    hub.clock.ahead += timedelta(days=100)
-    assert (await mara.publish(CHANGED, repository="acme")).status == 200
 
 
 @pytest.mark.parametrize("verb", ["reverted", "replaced"])

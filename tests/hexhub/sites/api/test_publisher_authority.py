@@ -8,9 +8,7 @@ import msgspec
 import pytest
 import yaml
 
-from hexhub.domain.core import cluster_version
 from hexhub.domain.trusted_publishing import issuers
-from hexhub.errors import MemberTooOld
 from hexhub.schema import Publisher
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
@@ -234,26 +232,6 @@ async def test_identical_publishers_export_as_the_one_that_works(scene):
 async def test_an_invalid_owner_or_grantor_is_refused(scene, fields):
     refused = await scene.apply({"publishers": {"side": [ENTRY | fields]}}, code=5)
     assert next(iter(fields)) in refused.err
-
-
-async def test_stored_authority_waits_for_every_member(scene, monkeypatch):
-    def refuse(view, control):
-        raise MemberTooOld(f"Cannot enable {control}")
-
-    monkeypatch.setattr(cluster_version, "is_migrated", lambda view: False)
-    monkeypatch.setattr(cluster_version, "require_migrated", refuse)
-    await scene.apply({"publishers": {"side": [ENTRY]}})
-    where = f"side {(await scene.row())['id']}"
-    other = ENTRY | {"claims": {"repository": "vera/side"}, "owner": "vera"}
-    (scene.folder / "hub.yaml").write_text(json.dumps({"publishers": {"side": [other]}}))
-    for line in (
-        f"{ADD} --owner vera",
-        f"publisher reassign {where}",
-        f"publisher revoke {where} --fetch acme",
-        f"apply -f {scene.folder}/hub.yaml",
-    ):
-        assert "Cannot enable" in (await scene.node(*line.split())).err
-    assert await scene.job() == WORKS
 
 
 async def test_an_edit_gives_no_fetch_access_to_a_publisher_that_has_none(scene):

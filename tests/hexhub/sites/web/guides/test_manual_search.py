@@ -261,9 +261,9 @@ async def test_the_size_of_the_complete_mirror_is_found():
 
 
 async def test_a_release_finds_the_upgrade_guide_and_then_its_notes():
-    guide, notes, *_ = await manual_search.search("upgrade 0.11.0")
+    guide, notes, *_ = await manual_search.search("upgrade 0.12.0")
     assert page_of(guide) == "operations/upgrade"
-    assert notes.ref == "/help/manual/reference/upgrade-notes#upgrade-to-0110"
+    assert notes.ref == "/help/manual/reference/upgrade-notes#upgrade-to-0120"
 
 
 async def test_each_page_is_listed_once_and_task_pages_precede_the_reference():

@@ -9,7 +9,6 @@ import pytest
 
 from hexhub.domain.accounts import invitations, users
 from hexhub.domain.catalog import owners
-from hexhub.domain.core import cluster_version
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.trusted_publishing import issuers
@@ -130,13 +129,12 @@ async def test_an_administrators_own_publisher_stops_despite_a_co_owner(node, sh
 @pytest.mark.parametrize("acts_for", ["user:mara", ""], ids=["earlier-release", "before-package"])
 @pytest.mark.parametrize("change", ["removal", "demotion", "transfer", "deletion"])
 async def test_an_administrators_unused_publisher_stops_with_the_ownership(
-    node, mara, shared, change, acts_for, monkeypatch
+    node, mara, shared, change, acts_for
 ):
-    monkeypatch.setattr(cluster_version, "is_migrated", lambda view: False)
-
     def attribute_to_zoe(tx):
         (row,) = tx.scan(Publisher)
         tx.put(msgspec.structs.replace(row, created_by="user:zoe", acts_for=acts_for))
+        publisher_migration.store_authority(tx)
 
     await node.hub.hub.store.transact(attribute_to_zoe)
     path = "/api/packages/side/owners"

@@ -1,0 +1,11 @@
+"""The migration to schema 12."""
+
+from __future__ import annotations
+
+from cluster import Transaction
+from hexhub.schema.base import schema
+
+
+@schema.migration(12)
+def convert_rows(tx: Transaction) -> None:
+    """Convert the rows of 0.12.0. The new number also enables the controls that it would ignore."""
