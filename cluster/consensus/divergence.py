@@ -83,7 +83,7 @@ class Divergence:
         if kind not in COMPARISON:
             return member in self.matching and not self._lacks_applied_entries(member, message)
         known = member in self.conflicts
-        if known or kind == "diverged" or self._conflicts_with(message.get("position")):
+        if known or kind == "diverged" or self._conflicts_with(message["position"]):
             if not known:
                 log.error("the history of %s conflicts with this node's", name_of(member))
             self.matching.discard(member)
@@ -112,9 +112,7 @@ class Divergence:
             return None
         return next((member for member, leads in conflicts.items() if leads), None)
 
-    def _conflicts_with(self, position: Position | None) -> bool:
-        if position is None:  # an older release
-            return False
+    def _conflicts_with(self, position: Position) -> bool:
         raft = self._raft
         if position.applied <= raft.applied:
             term = raft.journal.term_at(position.applied)

@@ -146,11 +146,9 @@ def _summarize(found: list[Finding], node: str) -> str:
 
 
 def _finding_json(finding: Finding) -> dict[str, object]:
-    """`about` is the deprecated form of `check`."""
     return {
         "check": finding.check,
         "message": finding.message,
-        "about": finding.about,
         "level": finding.level,
         "fix": finding.fix,
         "members": finding.members,

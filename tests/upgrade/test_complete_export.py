@@ -31,7 +31,7 @@ def test_a_full_and_a_later_export_are_imported(saved, tmp_path):
         for name in ("full.tar", "later.tar"):
             assert f"Last transfer: {name}" in node.command("mirror", "import", str(saved / name))
         report = listed_files.check(f"{node.url}/repo", node.public_key())
-        counts = node.operator("GET", "/mirror/stats")["kept"]
+        counts = node.operator("GET", "/mirror/stats")["cached"]
     finally:
         assert node.stop() == 0
     assert (report.faults, counts["packages"]["files"]) == ([], PACKAGES)
@@ -77,7 +77,7 @@ def test_the_default_format_and_a_resend_reach_0_10_0(tmp_path):
     try:
         for words in (("import", full), ("evict", "lib0"), ("import", later)):
             node.command("mirror", *words)
-        counts = node.operator("GET", "/mirror/stats")["kept"]
+        counts = node.operator("GET", "/mirror/stats")["cached"]
     finally:
         assert node.stop() == 0
     assert counts["packages"]["files"] == PACKAGES

@@ -55,7 +55,7 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
     def doctor(node):
         output = node.try_command("doctor", "--json")
         value = json.loads(output.stdout)
-        found = {(each["about"], each["level"]) for each in value["findings"]}
+        found = {(each["check"], each["level"]) for each in value["findings"]}
         # The first comparison of the tables can occur between two runs.
         return output.code, found - {("tables", "note")}, value.get("other_members", [])
 

@@ -40,7 +40,7 @@ def test_each_version_backfills_objects_from_the_other(tmp_path, release):
                 shutil.rmtree(folder)
             node.start()
             until(lambda node=node, stored=stored: objects(node) == stored, "the backfill")
-            until(lambda: new.state().get("blobs_behind") == 0, "a count of zero")
+            until(lambda: new.state().get("pending_objects") == 0, "a count of zero")
             until(lambda: new.request("GET", "/health/ready").status == 200, "readiness")
         assert "not fetched" not in new.log_text()
         assert "has no service" not in old.log_text()

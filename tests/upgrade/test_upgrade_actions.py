@@ -24,7 +24,7 @@ RECORDED_VERSIONS = [
 
 def report(node):
     value = json.loads(node.try_command("doctor", "--json").stdout)
-    findings = {each["about"]: each for each in value["findings"]}
+    findings = {each["check"]: each for each in value["findings"]}
     return findings, [each["id"] for each in value.get("upgrade_actions", ())]
 
 

@@ -51,7 +51,6 @@ def state(
         "commit": seen.commit,
         "members": members,
         "pending_objects": behind,
-        "blobs_behind": behind,  # deprecated, like `waits_for`
     }
     if insider:
         value |= {
@@ -64,7 +63,6 @@ def state(
             "drained": node.drained,
             "schema": node.store.schema_number,
             "waiting_for": waiting_reason(seen),
-            "waits_for": waiting_reason(seen),
             "refused": seen.refused,
             "suspended": seen.suspended,
             "duplicates": seen.duplicates,

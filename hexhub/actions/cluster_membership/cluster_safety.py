@@ -44,7 +44,7 @@ async def check(
         obstacle = "the cluster has no leader"
     except Unavailable as error:
         obstacle = str(error)
-    result = {"safe": not obstacle, "waits_for": obstacle, "voters": len(hub.node.voters())}
+    result = {"safe": not obstacle, "waiting_for": obstacle, "voters": len(hub.node.voters())}
     return result | {"lost": lost, "includes_mirror": mirror}
 
 

@@ -191,7 +191,6 @@ def _export(
         warn(f"--resend matches no stored file of {', '.join(sorted(complete.unmatched))}")
     if stale:
         text = f"{_describe_stale(stale)}\n{text}"
-    listed = [row | {"reason": row["why"]} for row in stale]
     text = bundle_entries.describe_omitted(omitted) + text
     if tls_only := sum(map(bundle.needs_trust_tls, rows)) + sum(each.tls_only for each in batches):
         text += f"\n{tls_only} have no valid signature, and require {trust.IMPORT_REQUIREMENTS}"
@@ -199,7 +198,7 @@ def _export(
         "files": count,
         "bytes": size,
         "tls_only": tls_only,
-        "stale": listed,
+        "stale": stale,
         "omitted": omitted,
     }
     if complete:
@@ -290,7 +289,7 @@ def _section(
     for path in evicted_prefetches.by_upstream(options).get(upstream, ()):
         omitted.append({"path": path, "reason": evicted_prefetches.REASON})
     stale = [
-        {"path": row["path"], "checked_at": row["checked_at"], "why": result["reason"]}
+        {"path": row["path"], "checked_at": row["checked_at"], "reason": result["reason"]}
         for row in rows
         if (result := refreshed.get(row["path"]))
         and result["status"] != "obsolete"
@@ -368,7 +367,7 @@ def _records(options: Options, query: Mapping[str, str], kind: str) -> Any:
 
 
 def _describe_stale(stale: list[dict[str, Any]]) -> str:
-    rows = [(row["path"], row["checked_at"][:16], row["why"]) for row in stale]
+    rows = [(row["path"], row["checked_at"][:16], row["reason"]) for row in stale]
     table = format_table(rows, ("STALE FILE", "LAST VALIDATED", "REASON"))
     return f"{table}\n\n{pluralize(len(stale), 'file')} may lack recent advisories, retirements and removals"
 

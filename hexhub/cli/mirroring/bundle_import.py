@@ -120,7 +120,7 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
         if has_skipped:  # the skipped transfer can have had the removal, and has its own remedy
             row.pop("repeated", None)
         elif row["status"] == "deferred":
-            row["reason"] = row["why"] = f"{row['reason']}: {DEFERRED_ADVICE}"
+            row["reason"] = f"{row['reason']}: {DEFERRED_ADVICE}"
     report_results(results, as_json, unlisted)
     if transfer:
         bundle_batches.report_transfer(options, transfer, as_json=as_json)

@@ -336,7 +336,7 @@ def _locked_releases(
 
 def file_result(path: str, status: str, why: str = "") -> dict[str, Any]:
     """Build one file's row for `report_results`."""
-    return {"path": path, "status": status, "reason": why, "why": why}
+    return {"path": path, "status": status, "reason": why}
 
 
 def progress(items: Iterable[Any], length: int, label: str) -> Iterator[Any]:

@@ -81,7 +81,7 @@ def private_packages(releases: Iterable[LockedRelease]) -> Iterator[dict[str, An
 
 
 def _external(name: object, why: str) -> dict[str, Any]:
-    return {"path": str(name), "status": "external", "why": why, "reason": why}
+    return {"path": str(name), "status": "external", "reason": why}
 
 
 def project_downloads(path: str, data: bytes, lock: Lock) -> Iterator[dict[str, Any]]:
@@ -122,7 +122,7 @@ def prefetch(options: Options, body: Mapping[str, Any], platforms: Iterable[str]
         if error.aborts_batch:
             raise
         why = str(error)
-    return [{"path": label, "status": "failed", "why": why, "reason": why}]
+    return [{"path": label, "status": "failed", "reason": why}]
 
 
 def exportable(options: Options) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:

@@ -115,7 +115,7 @@ def _packages(view: View, username: str, members: list[Membership]) -> Iterator[
         yield {
             "name": f"{row.repository}/{row.package}",
             "level": row.level,
-            "through": None,
+            "owning_organization": None,
             "command": Ownership.from_owner(row).command
             if _is_outside(view, row, organization)
             else None,
@@ -126,7 +126,7 @@ def _packages(view: View, username: str, members: list[Membership]) -> Iterator[
                 yield {
                     "name": f"{PUBLIC}/{name}",
                     "level": level,
-                    "through": member.organization,
+                    "owning_organization": member.organization,
                     "command": None,
                 }
 

@@ -17,6 +17,10 @@ class FileResult:
     status: str
     why: str = ""
 
+    def as_json(self) -> dict[str, str]:
+        """Return the fields of the admin API."""
+        return {"path": self.path, "status": self.status, "reason": self.why}
+
 
 def describe_rejection(
     error: BadUpstreamResponse, path: str, trust: Trust, option: str = ""

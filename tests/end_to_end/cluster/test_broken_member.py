@@ -283,7 +283,7 @@ def failed_members(node, text=""):
     """The members that `doctor` blames, in a message with this text."""
     findings = json.loads(node.try_command("doctor", "--json").stdout)["findings"]
     print(node.name, [each for each in findings if each["level"] == "bad"])  # shown after a failure
-    bad = (each["about"] for each in findings if each["level"] == "bad" and text in each["message"])
+    bad = (each["check"] for each in findings if each["level"] == "bad" and text in each["message"])
     return {about.removeprefix("member ") for about in bad if about.startswith("member ")}
 
 
@@ -337,7 +337,7 @@ def test_one_broken_member_is_avoided_and_reported(hub, work, mode, role):
         if is_essential:
             until(lambda: hub.members.leader is not node, "another leader", MINUTE_S)
             safety = others[0].operator("GET", "/cluster/safety")
-            assert (safety["safe"], node.name in safety["waits_for"]) == (False, True)
+            assert (safety["safe"], node.name in safety["waiting_for"]) == (False, True)
         if is_essential or work == "cluster_port":
             time.sleep(BALANCER_S)
         else:

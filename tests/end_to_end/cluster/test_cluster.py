@@ -102,7 +102,9 @@ def test_the_request_id_is_logged_by_every_node_involved(three: Members, mara: s
     content = package("traced")
     response = first.request("POST", "/api/publish", key=mara, body=content, headers=headers)
     assert (response.status, response.headers["x-request-id"]) == (201, published)
-    until(lambda: all(each.state().get("blobs_behind") == 0 for each in three), "it is everywhere")
+    until(
+        lambda: all(each.state().get("pending_objects") == 0 for each in three), "it is everywhere"
+    )
     name = sha256(content).hex()
     path = Path(third.environment["DATA_DIR"]) / "storage" / name[:2] / name
     path.unlink()
@@ -180,7 +182,7 @@ def test_writes_continue_after_a_leader_crash_and_the_old_leader_catches_up(
     dead.start()
     three.wait_until_healthy()
     assert fetched(dead, "survives") == content
-    until(lambda: dead.state()["blobs_behind"] == 0, "no objects behind")
+    until(lambda: dead.state()["pending_objects"] == 0, "no objects behind")
 
 
 def _until_published(node: MemberNode, content: bytes, key: str) -> Response:

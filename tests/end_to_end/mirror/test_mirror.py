@@ -201,7 +201,7 @@ def test_all_dependencies_of_a_project_are_prefetched(node: RunningNode, tmp_pat
         result = json.loads(node.command("mirror", "add", "--lock", lock, "--with-docs", "--json"))
         assert result.get("failed", 0) == result.get("missing", 0) == 0
     assert result["had"] == 7  # names, versions, and of both packages registry, tarball; one docs
-    assert [row["why"] for row in result["files"] if row["status"] == "skipped"] == [
+    assert [row["reason"] for row in result["files"] if row["status"] == "skipped"] == [
         "it has no docs",
         "Elixir's docs are not cached: the upstream does not provide this file",
     ]

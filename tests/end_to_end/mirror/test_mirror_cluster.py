@@ -113,7 +113,7 @@ def test_cached_packages_survive_the_loss_of_the_upstream_and_the_fetching_node(
         for path in (f"/tarballs/{name}-1.0.0.tar" for name in NAMES)
     }
     upstream.kill()
-    until(lambda: all(node.state().get("blobs_behind") == 0 for node in nodes), "all objects")
+    until(lambda: all(node.state().get("pending_objects") == 0 for node in nodes), "all objects")
     for gone in list(nodes):
         gone.kill()
         for node in nodes.others(gone):

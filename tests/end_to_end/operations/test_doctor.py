@@ -30,7 +30,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningNode]:
 
 def findings(node: RunningNode) -> tuple[int, dict[str, dict[str, str]]]:
     output = node.try_command("doctor", "--json")
-    return output.code, {each["about"]: each for each in json.loads(output.stdout)["findings"]}
+    return output.code, {each["check"]: each for each in json.loads(output.stdout)["findings"]}
 
 
 def test_a_healthy_node_passes_all_checks(node: RunningNode) -> None:

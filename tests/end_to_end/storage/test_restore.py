@@ -80,7 +80,7 @@ def test_a_live_cluster_backup_is_restored_as_one_node_and_as_a_new_cluster(
             )
             follower.command("backup", "create", str(backup), "--passphrase-file", str(phrase))
             assert busy.result(60) == [201] * 20
-        until(lambda: follower.state().get("blobs_behind") == 0, "all objects")
+        until(lambda: follower.state().get("pending_objects") == 0, "all objects")
     finally:
         members.stop()
     alone = tmp_path / "alone"
@@ -100,7 +100,7 @@ def test_a_live_cluster_backup_is_restored_as_one_node_and_as_a_new_cluster(
     try:
         again.wait_until_healthy()
         for each in again:
-            until(lambda each=each: each.state().get("blobs_behind") == 0, "objects")  # type: ignore[misc]
+            until(lambda each=each: each.state().get("pending_objects") == 0, "objects")  # type: ignore[misc]
             check(each, key, fingerprint)
     finally:
         again.stop()

@@ -113,7 +113,7 @@ async def test_listings_and_statistics_omit_filled_files(node):
     assert [row["path"] for row in await output("list")] == [paths[0], paths[440]]
     assert [row["path"] for row in await output("list", "--unrequested")] == paths
     stats = await output("stats")
-    assert stats["kept"] == {"tarballs": {"files": 2, "bytes": 20}}
+    assert stats["cached"] == {"tarballs": {"files": 2, "bytes": 20}}
     assert (stats["read_ahead"]["files"], stats["read_ahead"]["bytes"]) == (0, 0)
 
 

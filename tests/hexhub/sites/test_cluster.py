@@ -27,7 +27,6 @@ KEYS = {
     "applied",
     "commit",
     "members",
-    "blobs_behind",
 }
 
 

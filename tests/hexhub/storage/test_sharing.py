@@ -125,7 +125,7 @@ async def test_an_s3_voter_among_local_ones_still_stores_their_objects(cluster, 
     removal = cluster_changes.MemberChange(action="remove", name=first.name, origin=OPERATOR)
     with pytest.raises(StateConflict, match="run this command on another member"):
         await cluster_changes.apply(odd.hub, removal)
-    assert "storage mismatch" in (await cluster_safety.check(odd.hub, 1))["waits_for"]
+    assert "storage mismatch" in (await cluster_safety.check(odd.hub, 1))["waiting_for"]
     assert storage_sharing.disk_for_member_change(odd.hub, leaving=True) is odd.sharing.pair.disk
 
 
@@ -138,7 +138,7 @@ async def test_the_hub_is_not_left_to_a_voter_with_other_storage(cluster, s3_ser
     await eventually(lambda: len(first.hub.node.voters()) == 2)
 
     async def is_reported():
-        return "Correct STORAGE_TYPE" in (await cluster_safety.check(first.hub, 1))["waits_for"]
+        return "Correct STORAGE_TYPE" in (await cluster_safety.check(first.hub, 1))["waiting_for"]
 
     leave = cluster_changes.MemberChange(action="leave", name=first.name, origin=OPERATOR)
     with pytest.raises(StateConflict, match="the storage of odd differs"):

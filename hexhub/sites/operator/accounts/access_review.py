@@ -25,7 +25,7 @@ OWNERSHIP = "{package: str, username: str, level: str, command: str}"
     returns=(
         """{username: str, state: str, blocked_since: time|null, admin: bool,
     organizations: [{name: str, role: str, groups: [str]}],
-    packages: [{name: str, level: str, through=owning_organization: str|null,
+    packages: [{name: str, level: str, owning_organization: str|null,
     command: str|null}], keys: [{name: str, permissions: [str], last_used_at: time|null,
     expires_at: time|null}], sessions: [{kind: str, name: str|null, expires_at: time}],
     approvals: array, orphaned_packages: [{name: str, next_step: str}]}""",

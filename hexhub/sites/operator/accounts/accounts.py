@@ -350,7 +350,7 @@ async def change_permissions(
 
 
 @routes.get("/keys/narrowed", allow=READ)
-@Spec(returns="[{organization: str, name: str, allow_again=restore_command: str}]", paginated=True)
+@Spec(returns="[{organization: str, name: str, restore_command: str}]", paginated=True)
 async def narrowed_keys(hub: Hub) -> object:
     """List organization keys that lost administrative access in an upgrade."""
     found = await table_scans.read_in_thread(hub.store, organization_keys.narrowed_keys, hub.now())
@@ -358,8 +358,7 @@ async def narrowed_keys(hub: Hub) -> object:
         {
             "organization": key.owner.partition(":")[2],
             "name": key.name,
-            "allow_again": (command := organization_keys.grant_command(key)),
-            "restore_command": command,  # the node's own check reads this value before encoding
+            "restore_command": organization_keys.grant_command(key),
         }
         for key in found
     ]

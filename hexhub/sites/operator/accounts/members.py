@@ -82,7 +82,7 @@ async def set_role(call: Call, *, role: str) -> object:
 @Spec(
     returns=(
         """{username: str, not_removed: str|null, may_have_access: bool,
-    keys_left=remaining_keys: [str],
+    remaining_keys: [str],
     canceled_invitations: [str], canceled_approvals: [str], warnings: [str]}""",
         {"remaining_grants": [GRANT], "remaining_ownerships": [OWNERSHIP]},
     )
@@ -100,7 +100,7 @@ async def remove(call: Call) -> object:
         "username": call.path["who"],
         "not_removed": report.not_removed,
         "may_have_access": report.may_have_access,
-        "keys_left": report.key_names,
+        "remaining_keys": report.key_names,
         "canceled_invitations": report.invitations,
         "canceled_approvals": report.approvals,
         "remaining_grants": [asdict(grant) for grant in report.remaining],

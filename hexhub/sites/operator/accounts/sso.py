@@ -39,14 +39,14 @@ from hexhub.sites.operator.framework.specs import Spec
 
 routes = Routes(operator_pipeline)
 
-GROUP = """{group: str, right=permission: str, organization: str|null, role: str,
+GROUP = """{group: str, permission: str, organization: str|null, role: str,
     created_at: time}"""
 
 
 def _shown(row: GroupMapping) -> dict[str, object]:
     return {
         "group": row.group,
-        "right": group_roles.format_role(row),
+        "permission": group_roles.format_role(row),
         "organization": row.organization or None,
         "role": row.role,
         "created_at": row.created_at,
@@ -219,7 +219,7 @@ async def index(call: Call) -> object:
 
 
 @routes.post("/sso/groups", allow=WRITE)
-@Spec(returns=(GROUP, "{people=changed_users: int}"), status=201)
+@Spec(returns=(GROUP, "{changed_users: int}"), status=201)
 async def put(call: Call, *, group: str, right: str) -> object:
     """Map a group to a role, and grant it to the group's known members immediately."""
     store = call.hub.store
@@ -227,15 +227,15 @@ async def put(call: Call, *, group: str, right: str) -> object:
     row = await store.transact(
         group_roles.put, operator_origin(call), group, organization, role, call.now
     )
-    return _shown(row) | {"people": await apply_to_all(store, call.now)}
+    return _shown(row) | {"changed_users": await apply_to_all(store, call.now)}
 
 
 @routes.post("/sso/groups/remove", allow=WRITE)
-@Spec(returns={"removed": [GROUP], "people=changed_users": "int"})
+@Spec(returns={"removed": [GROUP], "changed_users": "int"})
 async def remove(call: Call, *, group: str, right: str | None) -> object:
     """Remove a group's mapping to `right`, or all its mappings, with immediate effect."""
     store = call.hub.store
     given = None if right is None else group_roles.parse(right)
     rows = await store.transact(group_roles.remove, operator_origin(call), group, given, call.now)
     people = await apply_removal(store, rows, call.now)
-    return {"removed": [_shown(row) for row in rows], "people": people}
+    return {"removed": [_shown(row) for row in rows], "changed_users": people}

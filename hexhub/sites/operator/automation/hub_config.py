@@ -11,7 +11,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import Scope, Spec
+from hexhub.sites.operator.framework.specs import Scope, Spec, rename
 from hexhub.sites.shared.accounts import request_notices
 
 routes = Routes(operator_pipeline)
@@ -28,7 +28,7 @@ async def export(call: Call) -> object:
 @routes.put("/setup", allow=WRITE)
 @Spec(
     job="apply",
-    returns="""[{sign=operation: str, part=item: str, before: any, after: any, withholds~: [str],
+    returns="""[{operation: str, item: str, before: any, after: any, withholds~: [str],
     suggestions~: [str], warnings~: [str]}]""",
 )
 async def apply(
@@ -43,7 +43,7 @@ async def apply(
         prune=prune,
         plan=dry_run,
     )
-    return list(map(hub_config.serialize_change, changes))
+    return [rename(hub_config.serialize_change(e), sign="operation", part="item") for e in changes]
 
 
 @routes.get("/setup/file", allow=READ)

@@ -2,23 +2,37 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from hexhub.domain.webhooks import webhooks as domain_webhooks
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook
 from hexhub.sites.operator.framework.paging import list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
-from hexhub.sites.operator.framework.specs import Query, Spec
+from hexhub.sites.operator.framework.specs import Query, Spec, rename
 from hexhub.sites.shared.administration import webhooks
 
 routes = Routes(operator_pipeline)
 
-HOOK = """{id: str, address=url: str, format: str, events: [str], active: bool,
-    off_because=disabled_reason: str|null, created_by: str, inserted_at: time, updated_at: time}"""
+HOOK = """{id: str, url: str, format: str, events: [str], active: bool,
+    disabled_reason: str|null, created_by: str, inserted_at: time, updated_at: time}"""
 DELIVERY = """{id: str, event: str, state: str, attempts: int, status: int|null,
-    duration_ms: int, answer=response_body: str, error: str|null,
-    next_try_at=next_attempt_at: time|null, inserted_at: time,
-    tried_at=last_attempt_at: time|null}"""
+    duration_ms: int, response_body: str, error: str|null,
+    next_attempt_at: time|null, inserted_at: time,
+    last_attempt_at: time|null}"""
+_standard = partial(
+    rename,
+    address="url",
+    off_because="disabled_reason",
+    answer="response_body",
+    next_try_at="next_attempt_at",
+    tried_at="last_attempt_at",
+)
+
+
+def _serialize(row: Hook) -> dict[str, object]:
+    return _standard(webhooks.serialize(row))
 
 
 def _organization(call: Call) -> str:
@@ -35,9 +49,7 @@ def _organization(call: Call) -> str:
 async def index(call: Call) -> object:
     """The webhooks, oldest first."""
     with call.hub.store.view() as view:
-        return list_page(
-            call, domain_webhooks.all_of(view, _organization(call)), webhooks.serialize
-        )
+        return list_page(call, domain_webhooks.all_of(view, _organization(call)), _serialize)
 
 
 @routes.post("/hooks", allow=WRITE)
@@ -48,7 +60,7 @@ async def index(call: Call) -> object:
 )
 async def add(call: Call, *, org: Query[str | None]) -> object:
     """Create a webhook. Only this response contains its secret."""
-    return await webhooks.add_from_body(call, operator_origin(call), org or "")
+    return _standard(await webhooks.add_from_body(call, operator_origin(call), org or ""))
 
 
 @routes.post("/hooks/{id}/active", allow=WRITE)
@@ -59,7 +71,7 @@ async def switch(call: Call, *, active: bool | None) -> object:
     row = await call.hub.store.transact(
         domain_webhooks.change, operator_origin(call), where, id, call.now, active=active
     )
-    return webhooks.serialize(row)
+    return _serialize(row)
 
 
 @routes.post("/hooks/{id}/secret", allow=WRITE)
@@ -69,7 +81,7 @@ async def new_secret(call: Call) -> object:
     row, secret = await webhooks.rotate_secret(
         call, operator_origin(call), _organization(call), call.path["id"]
     )
-    return webhooks.serialize(row) | {"secret": secret}
+    return _serialize(row) | {"secret": secret}
 
 
 @routes.delete("/hooks/{id}", allow=WRITE)
@@ -87,18 +99,18 @@ async def remove(call: Call) -> object:
 @Spec(returns=DELIVERY, query={"org": str | None}, status=202, may_be_empty=("org",))
 async def test(call: Call) -> object:
     """Send a test event."""
-    return await webhooks.send_test(call, operator_origin(call), _organization(call))
+    return _standard(await webhooks.send_test(call, operator_origin(call), _organization(call)))
 
 
 @routes.get("/hooks/{id}/deliveries", allow=WRITE)
 @Spec(returns=[DELIVERY], query={"org": str | None}, paginated=True)
 async def deliveries(call: Call) -> object:
     """List recent and pending deliveries, newest first."""
-    return list_page(call, webhooks.list_deliveries(call, _organization(call)))
+    return list_page(call, webhooks.list_deliveries(call, _organization(call)), _standard)
 
 
 @routes.post("/hooks/{id}/deliveries/{delivery}/redeliver", allow=WRITE)
 @Spec(returns=DELIVERY, query={"org": str | None}, status=202, may_be_empty=("org",))
 async def redeliver(call: Call) -> object:
     """Send an event again, with the same id."""
-    return await webhooks.redeliver(call, operator_origin(call), _organization(call))
+    return _standard(await webhooks.redeliver(call, operator_origin(call), _organization(call)))

@@ -21,9 +21,9 @@ from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
 from hexhub.schema import Job
 from hexhub.services.jobs.jobs import Progress
-from hexhub.sites.operator.framework.jobs import describe_job, show_job
+from hexhub.sites.operator.framework.jobs import describe_job
 from hexhub.sites.operator.framework.pipeline import READ, operator_origin
-from hexhub.sites.operator.framework.specs import json_response, spec_of
+from hexhub.sites.operator.framework.specs import json_response
 
 
 def request_key(call: Call) -> str:
@@ -68,7 +68,7 @@ async def run(call: Call, behavior: Behavior, handler: Handler) -> StreamRespons
 
 
 async def _accepted(call: Call, job: Job) -> StreamResponse:
-    response = await spec_of(show_job).respond(json_response(describe_job(call, job), 202))
+    response = json_response(describe_job(call, job), 202)
     response.headers[JOB_HEADER] = job.id
     response.headers["Location"] = f"{ADMIN_API}/jobs/{job.id}/result"
     return response

@@ -27,7 +27,7 @@ from hexhub.sites.operator.framework.specs import Spec
 
 routes = Routes(operator_pipeline)
 
-JOB = """{id: str, kind: str, about=subject: str, state: str, done: int, total: int|null,
+JOB = """{id: str, kind: str, subject: str, state: str, done: int, total: int|null,
     failed: int, result: str, command: bool, node: str, started_by: str, started_at: time,
     ended_at: time|null}"""
 
@@ -108,7 +108,7 @@ def describe_job(call: Call, job: Job) -> dict[str, object]:
     return {
         "id": job.id,
         "kind": job.kind,
-        "about": job.about,
+        "subject": job.about,
         "state": job.state if alive or job.ended_at else "interrupted",
         "done": job.done,
         "total": job.total,

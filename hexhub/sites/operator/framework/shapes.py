@@ -1,8 +1,7 @@
 """A compact notation for the JSON responses of operator routes, and its conversion to JSON Schema.
 
 `[T]` is an array, `{name: T}` an object, `{'*': T}` a map, and `a|b` either type. The field `name~`
-may be absent. The field `old=new` is deprecated: handlers return `old`, which released clients
-read, and `standard_names` adds `new`.
+may be absent.
 
 A string is read as YAML. Python's lists and dicts compose shared shapes, and a tuple is one object
 with the fields of all its items. The tests validate every response that they receive.
@@ -10,12 +9,10 @@ with the fields of all its items. The tests validate every response that they re
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any, TypeAlias
 
 import yaml
-
-from hexhub.sites.operator.framework.standard_names import Aliases
 
 Shape: TypeAlias = "str | list[Any] | Mapping[str, Any] | tuple[Shape, ...]"
 
@@ -39,16 +36,8 @@ def to_schema(shape: Shape, *, closed: bool = False) -> dict[str, Any]:
             return {"type": "array", "items": to_schema(item, closed=closed)}
         case {"*": value}:
             return {"type": "object", "additionalProperties": to_schema(value, closed=closed)}
-    properties: dict[str, dict[str, Any]] = {}
-    required: list[str] = []
-    for name, alias, is_optional, value in _fields(parsed):
-        properties[name] = to_schema(value, closed=closed)
-        if alias:
-            properties[alias] = dict(properties[name])
-            note = f"Use `{alias}`, which has the same value."
-            properties[name] |= {"deprecated": True, "description": note}
-        if not is_optional:
-            required += filter(None, (name, alias))
+    properties = {key.rstrip("~"): to_schema(value, closed=closed) for key, value in parsed.items()}
+    required = [key for key in parsed if not key.endswith("~")]
     rest = {"additionalProperties": False} if closed else {}
     return {"type": "object", "properties": properties, "required": required, **rest}
 
@@ -58,31 +47,14 @@ def with_notices(shape: Shape) -> Shape:
     parsed = _parse(shape)
     if not isinstance(parsed, Mapping) or "*" in parsed:
         return shape
-    declared = {name for name, *_ in _fields(parsed)}
+    declared = {key.rstrip("~") for key in parsed}
     return {
         **parsed,
         **{f"{key}~": "[str]" for key in ("warnings", "notes") if key not in declared},
     }
 
 
-def aliases_of(shape: Shape) -> Aliases:
-    """Return the deprecated fields of a shape, with their standard names."""
-    match parsed := _parse(shape):
-        case str():
-            return {}
-        case [item]:
-            return aliases_of(item)
-    found = {name: alias or aliases_of(value) for name, alias, _, value in _fields(parsed)}
-    return {name: alias for name, alias in found.items() if alias}
-
-
 def _parse(shape: Shape) -> Any:
     if isinstance(shape, tuple):
         return {key: value for part in shape for key, value in _parse(part).items()}
     return yaml.safe_load(shape) if isinstance(shape, str) and shape[0] in "[{" else shape
-
-
-def _fields(shape: Mapping[str, Shape]) -> Iterator[tuple[str, str, bool, Shape]]:
-    for key, value in shape.items():
-        name, _, alias = key.rstrip("~").partition("=")
-        yield name, alias, key.endswith("~"), value

@@ -15,7 +15,7 @@ import inspect
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property, wraps
+from functools import wraps
 from types import NoneType
 from typing import Annotated, Any, TypeVar, get_args, get_origin
 
@@ -30,7 +30,7 @@ from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.hub import Hub
-from hexhub.sites.operator.framework import paging, shapes, standard_names
+from hexhub.sites.operator.framework import paging, shapes
 
 JSON = "application/json"
 BYTES = "application/octet-stream"
@@ -85,11 +85,9 @@ class Spec(Behavior):
         async def handler(call: Call) -> StreamResponse:
             if spec.read is not None:
                 value = await spec.read(call.hub)
-                return await spec.respond(
-                    paging.list_page(call, value) if spec.paginated else value
-                )
+                return spec._respond(paging.list_page(call, value) if spec.paginated else value)
             arguments = {each.name: spec._argument(call, each) for each in declared}
-            return await spec.respond(await function(call, **arguments))
+            return spec._respond(await function(call, **arguments))
 
         _specs[handler] = spec
         return parameters.supports_dry_run(handler) if spec.has_dry_run else handler
@@ -104,18 +102,8 @@ class Spec(Behavior):
             return parameters.flag(call, name, default=parameter.default is True)
         return values.get(name)
 
-    async def respond(self, result: object) -> StreamResponse:
-        """Encode a JSON value, and add the standard names to a successful response."""
-        if not isinstance(result, StreamResponse):
-            result = json_response(result, self.status)
-        if result.status < 300 and isinstance(result, Response) and self._aliases:
-            assert isinstance(result.body, bytes)
-            result.body = await standard_names.add_to_json(result.body, self._aliases)
-        return result
-
-    @cached_property
-    def _aliases(self) -> standard_names.Aliases:
-        return shapes.aliases_of(self.returns)
+    def _respond(self, result: object) -> StreamResponse:
+        return result if isinstance(result, StreamResponse) else json_response(result, self.status)
 
     @property
     def has_dry_run(self) -> bool:
@@ -134,6 +122,11 @@ def spec_of(handler: Handler) -> Spec:
 def json_response(value: object, status: int = 200) -> Response:
     """Build a JSON response."""
     return Response(status=status, body=msgspec.json.encode(value), content_type=JSON)
+
+
+def rename(value: Mapping[str, object], **names: str) -> dict[str, object]:
+    """Rename the fields of a value that the organization API serves under other names."""
+    return {names.get(name, name): each for name, each in value.items()}
 
 
 def is_required(kind: object) -> bool:

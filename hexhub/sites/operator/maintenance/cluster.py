@@ -51,11 +51,11 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
     commit: int, members: [{name: str, role: str, replica: bool, reachable: bool, applied: int,
     lag: int, address: str, version: str, missing_objects~: int|null, on_demand~: bool,
     uncopied_files~: int|null}],
-    blobs_behind=pending_objects: int, version: str, disk_free: int|null, removed: bool,
+    pending_objects: int, version: str, disk_free: int|null, removed: bool,
     former_member: bool, state: str, state_reason: str, next_step: str, backup_voters: [str],
     backups_unassigned: bool, migration: {pending: bool, target_schema: int, waiting_for: [str],
     oldest_release: str}, first_release: str, drained: bool, schema: int,
-    waits_for=waiting_for: str, refused: {'*': str}, suspended: str, duplicates: {'*': str},
+    waiting_for: str, refused: {'*': str}, suspended: str, duplicates: {'*': str},
     conflicts: [str], rejoin_refusal: str, set_aside: {'*': str}, started_stale: bool,
     inherited_settings: {'*': {value: str, voters: [str]}}, empty_start: {'*': str},
     problems: [{member: str, work: str, problem: str, isolated: bool, avoided: bool, fix: str}],
@@ -115,7 +115,7 @@ async def describe_cluster(hub: Hub, *, objects: bool = False) -> dict[str, Any]
 @routes.get("/cluster/safety", allow=READ)
 @Spec(
     job="cluster status",
-    returns="""{safe: bool, waits_for=waiting_for: str, voters: int, lost: [{used_by: str,
+    returns="""{safe: bool, waiting_for: str, voters: int, lost: [{used_by: str,
     object: str, mirror: bool}], includes_mirror: bool}""",
     query={"wait": str | None},
 )

@@ -68,8 +68,8 @@ STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [
 @Spec(
     scope=Scope.NODE_STATE,
     job="storage stats",
-    returns="""{objects: int, bytes: int, pointed_to=referenced: int, unreferenced: int,
-    unreferenced_bytes: int, damaged: int, missing: int, behind=pending_objects: int}""",
+    returns="""{objects: int, bytes: int, referenced: int, unreferenced: int,
+    unreferenced_bytes: int, damaged: int, missing: int, pending_objects: int}""",
 )
 async def stats(call: Call) -> object:
     """Number and size of all stored objects, and of the unused ones."""
@@ -83,12 +83,12 @@ async def stats(call: Call) -> object:
     return {
         "objects": count,
         "bytes": size,
-        "pointed_to": len(keep),
+        "referenced": len(keep),
         "unreferenced": stray,
         "unreferenced_bytes": stray_size,
         "damaged": hub.storage.damaged,
         "missing": hub.storage.damage.missing,
-        "behind": hub.storage.behind,
+        "pending_objects": hub.storage.behind,
     }
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from dataclasses import asdict
 from unicodedata import category
 
 from aiohttp.web import Response, StreamResponse
@@ -200,5 +199,5 @@ async def import_batch(
     counts = Counter(each.status for each in results)
     if not counts["failed"]:
         await call.hub.store.transact(mirror_transfers.record_batch, id, int(number))
-    problems = [asdict(each) for each in results if each.status in ("failed", "skipped")]
+    problems = [each.as_json() for each in results if each.status in ("failed", "skipped")]
     return {"counts": counts, "problems": problems}

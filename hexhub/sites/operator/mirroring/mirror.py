@@ -54,7 +54,7 @@ COMPLETE_STATUS = """{state: str, summary: str, reason: str|null, needs_action: 
 TRANSFER_STATUS = """{created_at: time|null, summary: str|null, missing: [str], is_comparing: bool,
     files: int, gaps: int, unconfirmed: int, excluded: int, command: str|null}"""
 
-FILE_RESULT = "{path: str, status: str, why=reason: str}"
+FILE_RESULT = "{path: str, status: str, reason: str}"
 UPSTREAM = {"upstream": str | None}
 """The query parameter that selects a named upstream."""
 
@@ -92,7 +92,7 @@ def serialize_file(mirror: Mirror, row: CachedFile) -> dict[str, object]:
 
 
 def _result(path: str, status: str, why: str = "") -> dict[str, object]:
-    return {"path": path, "status": status, "why": why}
+    return {"path": path, "status": status, "reason": why}
 
 
 # A node replicates new cache entries in batches, so commands that read or change them stay on it.
@@ -335,10 +335,10 @@ async def show_suspension(hub: Hub) -> object:
 @routes.get("/mirror/stats", allow=READ)
 @Spec(
     scope=Scope.NODE_STATE,
-    returns="""{kept=cached: {'*': {files: int, bytes: int}}, quota: int|null,
+    returns="""{cached: {'*': {files: int, bytes: int}}, quota: int|null,
     stored: {'*': {files: int, bytes: int, used_bytes: int}},
     read_ahead: {enabled: bool, suspended: str|null, files: int, bytes: int, used_bytes: int},
-    removed_upstream: int, answers=responses: {'*': int}, refused: {'*': int},
+    removed_upstream: int, responses: {'*': int}, refused: {'*': int},
     upstream: {url: str, offline: bool, paused: bool,
     key_unknown: bool, circuit: str, last_error: str|null,
     requests: {'*': int}, in_flight: int}, last_transfer: str|null,
@@ -368,7 +368,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
     circuit, current = mirror.upstream.circuit, mirror.statistics()
     transfer = await mirror.imported.current() if mirror.is_public else TransferStatus()
     return {
-        "kept": kept,
+        "cached": kept,
         "stored": {
             kind: {"files": each.files, "bytes": each.size, "used_bytes": each.used_size}
             for kind, each in kinds.items()
@@ -380,7 +380,7 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
             **totals.overall.read_ahead,
         },
         "removed_upstream": totals.overall.removed,
-        "answers": {"hit": 0, "miss": 0, **current.answers},
+        "responses": {"hit": 0, "miss": 0, **current.answers},
         "complete": current.complete.as_json(),
         "last_transfer": transfer.summary,
         "transfer": transfer.as_json(),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from dataclasses import asdict
 from datetime import UTC, datetime
 from itertools import groupby
 from typing import cast
@@ -54,7 +53,7 @@ async def fetch(call: Call, *, name: str, version: str, checksum: str | None, do
     mirror = require_mirror(call)
     _check_version(version)
     results = await prefetch.fetch_release(mirror, name, version, checksum or None, docs=docs)
-    return [asdict(each) for each in results]
+    return [each.as_json() for each in results]
 
 
 @routes.post("/mirror/lists", allow=WRITE)
@@ -62,7 +61,7 @@ async def fetch(call: Call, *, name: str, version: str, checksum: str | None, do
 async def fetch_lists(call: Call) -> object:
     """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
     results = await prefetch.fetch_lists(require_mirror(call))
-    return [asdict(each) for each in results]
+    return [each.as_json() for each in results]
 
 
 @routes.post("/mirror/elixir-docs", allow=WRITE)
@@ -70,7 +69,7 @@ async def fetch_lists(call: Call) -> object:
 async def fetch_elixir_docs(call: Call) -> object:
     """Prefetch the documentation of the newest stable Elixir, with a result for each file."""
     results = await prefetch.fetch_elixir_docs(require_mirror(call, PUBLIC))
-    return [asdict(each) for each in results]
+    return [each.as_json() for each in results]
 
 
 @routes.post("/mirror/resolve", allow=WRITE)
@@ -94,8 +93,8 @@ async def refresh(call: Call, *, path: str) -> object:
     mirror = require_mirror(call)
     entry = resource_path.parse(path) if path.startswith("packages/") else None
     if mirror.cached.get(path) is None and not (entry and mirror.cached.tarballs(entry.name)):
-        return asdict(FileResult(path, "obsolete", "it is no longer cached"))
-    return asdict(await cache_export.refresh(mirror, path))
+        return FileResult(path, "obsolete", "it is no longer cached").as_json()
+    return (await cache_export.refresh(mirror, path)).as_json()
 
 
 @routes.post("/mirror/bring", allow=WRITE)
@@ -128,7 +127,7 @@ async def import_file(
     since_time = None if since is None else parse_time(since)
     if resource is not None and resource.name and mirror.names.withheld_among([resource.name]):
         why = "its name is hosted or reserved on this hub"
-        return asdict(FileResult(path, "skipped", why))
+        return FileResult(path, "skipped", why).as_json()
     try:
         size_max = (await mirror.imports.policy_of(path)).size_max
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
@@ -146,7 +145,7 @@ async def import_file(
             raise
         result = FileResult(path, "superseded", "it does not match this hub's newer checksums")
     await mirror.facts.flush()
-    return asdict(result)
+    return result.as_json()
 
 
 @routes.get("/mirror/removed", allow=READ)
@@ -176,9 +175,9 @@ async def import_removal(call: Call, *, name: str, version: str, at: str) -> obj
     if resource is None or resource.name != name:
         raise Invalid({"name": "is not a package name"})
     if not await mirror.imports.add_removal(name, version, removed_at):
-        return asdict(FileResult(path, "superseded", "it is listed again"))
+        return FileResult(path, "superseded", "it is listed again").as_json()
     await mirror.facts.flush()
-    return asdict(FileResult(path, "removed", "the upstream removed it"))
+    return FileResult(path, "removed", "the upstream removed it").as_json()
 
 
 @routes.get("/mirror/facts", allow=READ)

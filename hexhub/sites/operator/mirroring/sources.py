@@ -158,7 +158,7 @@ async def fetch(call: Call, *, submodules: bool | None, platforms: list[str] | N
             directory=_text(call, "directory"),
             with_submodules=submodules is True,
         )
-    return results
+    return [each.as_json() for each in results]
 
 
 @routes.get("/sources/bytes", allow=WRITE)
@@ -202,7 +202,7 @@ async def import_content(
             raise Invalid({"sha256": "must be hexadecimal"}) from None
         before = hub.sources.files.cached(url)
         is_new = await hub.sources.files.add(url, chunks, exported=checksum) != before
-        return FileResult(url.url, "fetched" if is_new else "had")
+        return FileResult(url.url, "fetched" if is_new else "had").as_json()
     repositories = hub.sources.repositories
     snapshot = Snapshot(url, _text(call, "head"), parse_time(at), shallow)
     try:
@@ -213,4 +213,4 @@ async def import_content(
     except TooLarge:
         raise Invalid({"url": f"exceeds the limit of {SIZE_MAX >> 20} MiB"}) from None
     await repositories.note_spelling(row, url)
-    return FileResult(url.url, "had" if row == stored else "fetched")
+    return FileResult(url.url, "had" if row == stored else "fetched").as_json()

@@ -63,7 +63,7 @@ def _index(view: View) -> StreamResponse:
 @routes.get("/retention/{repository}", allow=READ)
 @Spec(
     job="retention show",
-    returns={"effective": EFFECTIVE, "going=expiring": "{'*': [str]}"},
+    returns={"effective": EFFECTIVE, "expiring": "{'*': [str]}"},
     query={"package": str | None},
 )
 async def show(call: Call) -> object:
@@ -73,18 +73,18 @@ async def show(call: Call) -> object:
         retention.require_manager(view, operator_origin(call), repository, package)
         row = retention.effective(view, repository, package)
         effective = retention.describe(view, repository, package)
-    going = {}
+    expiring = {}
     if row is not None:
-        going = await retention_task.preview(
+        expiring = await retention_task.preview(
             store, msgspec.structs.replace(row, package=package), call.now
         )
-    return {"effective": effective, "going": going}
+    return {"effective": effective, "expiring": expiring}
 
 
 @routes.put("/retention/{repository}", allow=WRITE)
 @Spec(
     job="retention set",
-    returns={"rules": RETENTION, "going=expiring": "{'*': [str]}"},
+    returns={"rules": RETENTION, "expiring": "{'*': [str]}"},
     body={"keep": int | None, "keep_days": int | None, "only": str | None, "dry_run": bool},
     query={"package": str | None},
     checks_unknown_fields=True,
@@ -112,7 +112,7 @@ async def remove(call: Call) -> object:
 @Spec(
     job="retention run",
     stoppable=True,
-    returns="{gone=deleted: {'*': [str]}}",
+    returns="{deleted: {'*': [str]}}",
     query={"package": str | None},
     audit=True,
 )
@@ -123,7 +123,7 @@ async def run(call: Call) -> object:
         row = retention.find(view, *where)
     operations = call.hub.jobs.operations
     expired = await retention_task.apply(operations, row, call.now, operator_origin(call))
-    return {"gone": expired}
+    return {"deleted": expired}
 
 
 @routes.post("/retention/{repository}/restore", allow=WRITE)

@@ -129,7 +129,7 @@ async def identify_releases(call: Call, *, file: Query[str | None]) -> object:
 @Spec(
     returns=(
         """{repository: str, name: str, version: str, refused: bool, rule: str|null,
-    why=reason: str, until: time|null, removed: bool, signature_failure: str|null,
+    reason: str, until: time|null, removed: bool, signature_failure: str|null,
     lookup: str|null}""",
         MATCH,
     ),
@@ -167,7 +167,7 @@ async def evaluate(
         "version": version,
         "refused": verdict.refused,
         "rule": verdict.rule.id if verdict.rule else None,
-        "why": verdict.why,
+        "reason": verdict.why,
         "until": verdict.until,
         "removed": await rule_verdicts.removed_upstream(call.hub, repository, name, version),
         "signature_failure": failure,

@@ -24,4 +24,4 @@ async def put_policy(
     expiring = await retention_task.preview(store, row, call.now)
     if not dry_run:
         await store.transact(retention.put, origin, row, call.now)
-    return {"rules": retention.serialize(row), "expiring": expiring, "going": expiring}
+    return {"rules": retention.serialize(row), "expiring": expiring}

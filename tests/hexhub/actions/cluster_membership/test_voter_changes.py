@@ -219,7 +219,7 @@ async def test_a_member_that_fails_during_the_copy_is_removed_only_by_a_new_comm
         patch.setattr(second.timings, "copy_no_response_s", 0)
         with pytest.raises(Unavailable, match="cannot list the objects on hub1"):
             await change(second, "remove", "hub1", sources=frozenset(started.sources))
-    assert (await cluster_safety.check(third.hub, 0))["waits_for"] == "no response from hub1"
+    assert (await cluster_safety.check(third.hub, 0))["waiting_for"] == "no response from hub1"
     with pytest.raises(StateConflict, match="no quorum"):
         await change(second, "remove", "hub3", skip_copy=True)
 
@@ -270,14 +270,14 @@ async def test_an_unconfirmed_change_is_reported_as_unknown(cluster, monkeypatch
 async def test_status_is_safe_only_when_every_voter_has_every_object(cluster):
     second = await cluster.add("hub2")
     unsafe = (await cluster.admin.get("/api/admin/cluster/safety")).value
-    assert (unsafe["safe"], unsafe["waits_for"]) == (False, "hub2 lacks 1 object")
+    assert (unsafe["safe"], unsafe["waiting_for"]) == (False, "hub2 lacks 1 object")
     members = (await cluster.admin.get("/api/admin/cluster?objects=true")).value["members"]
     assert members[1]["missing_objects"] in (None, 1)
     assert (await cluster.admin.get("/api/admin/cluster/safety?wait=soon")).status == 422
     path = "/api/admin/cluster/safety?leaving="
     for names, obstacle in (("hub2", ""), ("hub1", "hub2 lacks"), ("hub1,hub2", "no voter would")):
         result = (await cluster.admin.get(path + names)).value
-        assert (result["safe"], obstacle in result["waits_for"]) == (not obstacle, True)
+        assert (result["safe"], obstacle in result["waiting_for"]) == (not obstacle, True)
     assert (await cluster.admin.get(path + "hub9")).status == 404
 
     cluster.unblock()
@@ -290,7 +290,7 @@ async def test_status_is_not_safe_on_a_voter_that_cannot_receive_objects(cluster
     cluster.first.hub.node.streams.serve(reachability.SERVICE, AsyncMock())  # never confirms
     second = await cluster.add("hub2")
     result = await cluster_safety.check(second.hub, 120)
-    assert result["waits_for"] == "another voter cannot connect to hub2 yet"
+    assert result["waiting_for"] == "another voter cannot connect to hub2 yet"
 
 
 async def test_status_is_not_safe_after_a_cluster_port_has_closed(cluster):
@@ -299,7 +299,7 @@ async def test_status_is_not_safe_after_a_cluster_port_has_closed(cluster):
     assert (await cluster_safety.check(second.hub, 120))["safe"]
     cluster.first.hub.node.streams.serve(reachability.SERVICE, AsyncMock())
     result = await cluster_safety.check(second.hub, 120)
-    assert result["waits_for"] == "hub1 cannot connect to the cluster port of hub2"
+    assert result["waiting_for"] == "hub1 cannot connect to the cluster port of hub2"
 
 
 async def test_recovery_on_a_voter_lists_the_objects_that_it_lacks(cluster):

@@ -85,7 +85,7 @@ async def link_works(node, link):
 
 async def review(node, about="grants"):
     findings = json.loads((await node("doctor", "--json")).out)["findings"]
-    return [each for each in findings if each["about"] == about]
+    return [each for each in findings if each["check"] == about]
 
 
 @pytest.mark.extended

@@ -40,7 +40,7 @@ async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path, transport: s
         again = await node("sso", "map", "ops", "--admin")
         assert "permissions changed for 0 users" in again.out
         listed = json.loads((await node("sso", "list", "--json")).out)
-        assert [(row["group"], row["right"]) for row in listed] == [
+        assert [(row["group"], row["permission"]) for row in listed] == [
             ("/dev: Köln", "acme:write"),
             ("ops", "admin"),
         ]

@@ -155,7 +155,7 @@ async def test_a_plan_prints_license_and_its_json_has_the_stored_id(node, tmp_pa
     plan = "apply", "-f", str(tmp_path / "rules.yaml"), "--plan"
     assert (await node(*plan)).out == "+ rule hexpm license deny AGPL-*: license deny AGPL-*\n"
     [change] = json.loads((await node(*plan, "--json")).out)
-    assert change["part"] == "rule hexpm licence deny AGPL-*"
+    assert change["item"] == "rule hexpm licence deny AGPL-*"
 
 
 BY_HAND = (

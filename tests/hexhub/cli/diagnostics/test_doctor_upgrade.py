@@ -96,7 +96,6 @@ async def test_actions_are_printed_once_after_the_other_findings_until_they_are_
     assert set(finding(value, "grants")) == {
         "check",
         "message",
-        "about",
         "level",
         "fix",
         "members",

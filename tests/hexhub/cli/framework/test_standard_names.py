@@ -1,12 +1,10 @@
-"""Standard names appear beside the released ones, and both spellings name a license rule."""
+"""JSON fields have standard names, and both spellings name a license rule."""
 
-import asyncio
 import json
 
 import pytest
 
 from hexhub.cli.common.transport import error_message
-from hexhub.sites.operator.framework import jobs, shapes, standard_names
 from tests.hexhub.cli.commands import operated
 
 
@@ -22,41 +20,16 @@ async def output(node, command):
     return json.loads((await node(*command.split(), "--json")).out)
 
 
-async def test_json_has_both_names(node):
+async def test_json_has_only_the_standard_names(node):
     stats = await output(node, "storage stats")
-    assert (stats["referenced"], stats["pending_objects"]) == (stats["pointed_to"], stats["behind"])
+    assert {"referenced", "pointed_to"} & stats.keys() == {"referenced"}
     key = (await output(node, "key create ci --user mara"))["key"]
     assert {"made_by", "created_by"} & key.keys() == {"created_by"}
-    preview = await output(node, "retention set acme --dry-run")
-    assert preview["expiring"] == preview["going"] == {}
+    assert (await output(node, "retention set acme --dry-run")).keys() == {"rules", "expiring"}
     for finding in (await output(node, "doctor"))["findings"]:
-        assert (finding["check"], "said" in finding) == (finding["about"], False)
-    assert (await node("storage", "stats")).out.count("\nreferenced: ") == 1
-
-
-async def test_values_are_copied_without_decoding():
-    document = b'{"about":"a","response":{"about": 1.10}}'
-    added = await standard_names.add_to_json(document, {"about": "subject"})
-    assert added == b'{"about":"a","response":{"about": 1.10},"subject":"a"}'
-
-
-async def test_long_array_lets_other_tasks_run():
-    rows = [{"why": n} for n in range(standard_names.ITEMS_PER_SLICE * 5 + 1)]
-    document = json.dumps({"rows": rows}).encode()
-    adding = asyncio.create_task(standard_names.add_to_json(document, {"rows": {"why": "reason"}}))
-    turns = 0
-    while not adding.done():
-        await asyncio.sleep(0)
-        turns += 1
-    assert turns > 5
-    assert json.loads(adding.result()) == {"rows": [row | {"reason": row["why"]} for row in rows]}
-
-
-def test_openapi_deprecates_the_older_name():
-    job = shapes.to_schema(jobs.JOB)
-    assert job["properties"]["subject"] == {"type": "string"}
-    assert job["properties"]["about"]["deprecated"] is True
-    assert {"about", "subject"} <= set(job["required"])
+        assert {"check", "about", "said"} & finding.keys() == {"check"}
+    hook = await output(node, "hook add https://hooks.example.org/x")
+    assert {"url", "address", "off_because"} & hook.keys() == {"url"}
 
 
 async def test_audit_export_adds_names_only_on_request_and_verifies_them(node, tmp_path):

@@ -171,7 +171,7 @@ async def test_prefetch_skips_blocked_releases_and_exits_with_an_error(
         assert added.code == RULE
         value = json.loads(added.out)
         assert (value["refused"], value["skipped"]) == (1, 1)
-        states = {row["path"]: (row["status"], row["why"]) for row in value["files"]}
+        states = {row["path"]: (row["status"], row["reason"]) for row in value["files"]}
         assert "deny oak" in states["tarballs/oak-1.0.0.tar"][1]
         assert states["packages/open"] == ("skipped", "it is published here")
         assert "hexhub package export" in added.err
@@ -246,8 +246,8 @@ async def test_mirror_stats_count_responses_refusals_and_upstream_requests(
     value = json.loads((await node("mirror", "stats", "--json")).out)
     assert value["refused"] == {"deny": 1}
     # The tarball, and the registry, which was asked whether the tarball has changed.
-    assert value["answers"]["refused"] == value["upstream"]["requests"]["wrong"] == 2
-    assert {"hit", "miss"} <= value["answers"].keys()
+    assert value["responses"]["refused"] == value["upstream"]["requests"]["wrong"] == 2
+    assert {"hit", "miss"} <= value["responses"].keys()
     metrics = (await node.hub.nobody.get("/metrics")).body.decode().splitlines()
     assert 'hexhub_mirror_refused_total{kind="deny"} 1.0' in metrics
     assert 'hexhub_mirror_answers_total{state="refused"} 2.0' in metrics

@@ -205,7 +205,7 @@ async def test_hub_yaml_manages_an_upstream_and_never_sends_its_key_to_a_new_url
     file.write_text(exported.replace(world.url, f"{world.url}/moved"))
     assert "REPOSITORY_OBAN_KEY is not set" in (await world.node("apply", "-f", str(file))).err
     file.write_text(exported.partition("upstreams:")[0])
-    assert [each["part"] for each in await apply("--prune")] == ["upstream oban"]
+    assert [each["item"] for each in await apply("--prune")] == ["upstream oban"]
     file.write_text(exported)
     await apply(REPOSITORY_OBAN_KEY=LICENSE)
     assert (await world.fetch()).body == PRO

@@ -54,7 +54,7 @@ async def run(node, *steps):
 
 async def doctor_notes(node):
     report = json.loads((await node("doctor", "--json")).out)
-    return [each["message"] for each in report["findings"] if each["about"] == "names"]
+    return [each["message"] for each in report["findings"] if each["check"] == "names"]
 
 
 @pytest.mark.parametrize(

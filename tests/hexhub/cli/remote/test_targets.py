@@ -196,7 +196,7 @@ def test_suggested_commands_repeat_the_hub_options(expected):
 def test_doctor_fails_when_a_check_cannot_run(mock):
     mock.reply(200, {"node": "hub1"}).reply(200, {}).reply(403, {"message": "denied"})
     output = mock.run("doctor", "--json")
-    levels = {each["about"]: each["level"] for each in json.loads(output.out)["findings"]}
+    levels = {each["check"]: each["level"] for each in json.loads(output.out)["findings"]}
     assert (output.code, levels["administrators"], levels["machine"]) == (1, "bad", "note")
 
 

@@ -124,7 +124,7 @@ async def test_totals_count_every_stored_file_beside_the_used_share(world, node)
     sizes = [len(world.upstream.files[f"/{path}"]) for path in FILES if "tarballs/" in path]
     used = len(world.upstream.files["/tarballs/oak-1.0.0.tar"])
     stats = await output(node, "stats")
-    assert stats["kept"]["tarballs"] == {"files": 1, "bytes": used}
+    assert stats["cached"]["tarballs"] == {"files": 1, "bytes": used}
     assert stats["stored"]["tarballs"] == {"files": 6, "bytes": sum(sizes), "used_bytes": used}
     row = ["tarballs", "6", *f"{format_size(sum(sizes))} {format_size(used)} (17%)".split()]
     assert row in [line.split() for line in (await node("mirror", "stats")).out.splitlines()]

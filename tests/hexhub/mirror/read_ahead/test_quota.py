@@ -42,7 +42,7 @@ async def reports(node):
     """Return the finding of `doctor`, and the metric."""
     found = json.loads((await node("doctor", "--json")).out)
     found = found["findings"] if isinstance(found, dict) else found
-    messages = [each["message"] for each in found if each["about"] == "read-ahead"]
+    messages = [each["message"] for each in found if each["check"] == "read-ahead"]
     metrics = (await request(node, "/metrics")).body.decode()
     return messages, f"{METRIC} 1.0" in metrics
 

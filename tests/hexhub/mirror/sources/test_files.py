@@ -161,7 +161,7 @@ async def test_source_is_managed_in_hub_yaml(world):
     for url in ("https://GitHub.com:443/a/b.git/", "https://github.com/c"):
         file.write_text(f"sources: [{url}]")
         changes = await world.run("apply", "-f", str(file), "--prune")
-    assert [each["part"] for each in changes] == ["source github.com/c", "source github.com/a/b"]
+    assert [each["item"] for each in changes] == ["source github.com/c", "source github.com/a/b"]
 
 
 async def test_an_empty_response_is_not_pinned(world):

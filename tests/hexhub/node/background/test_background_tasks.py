@@ -56,7 +56,7 @@ async def test_an_unreadable_backup_folder_is_reported_until_backups_resume(
 
     async def doctor():
         findings = json.loads((await node("doctor", "--json")).out)["findings"]
-        return {each["about"]: each["level"] for each in findings}
+        return {each["check"]: each["level"] for each in findings}
 
     def unreadable(_):
         raise PermissionError("access denied")

@@ -269,7 +269,7 @@ async def test_only_the_mirror_option_waits_for_the_copies_of_the_fill(tmp_path)
         others[0].path(BODY).unlink()
 
         async def waits_for(**options):
-            return (await cluster_safety.check(first.hub, 0, **options))["waits_for"]
+            return (await cluster_safety.check(first.hub, 0, **options))["waiting_for"]
 
         assert await waits_for() == ""
         lack = f"{others[0].name} lacks 1 file of the complete mirror"

@@ -119,7 +119,7 @@ async def test_the_api_previews_sets_and_deletes_a_retention_policy(
     hub.clock.ahead = timedelta(days=100)
     path = "/api/orgs/acme/retention"
     tried = await mara.put(path, {"keep": 4, "dry_run": True})
-    assert tried.value["going"] == {"core": ["1.0.0-dev.1"]}
+    assert tried.value["expiring"] == {"core": ["1.0.0-dev.1"]}
     stored = (await mara.get(path)).value
     assert stored.keys() == {"rules", "effective", "restorable"}
     assert (stored["rules"], stored["restorable"]) == (None, [])

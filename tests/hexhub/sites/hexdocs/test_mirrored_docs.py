@@ -229,4 +229,4 @@ async def test_prefetch_reports_unavailable_elixir_docs_and_succeeds(node, upstr
     files = (await succeed(node, "add", "elm", "--with-docs"))["files"]
     (skipped,) = (row for row in files if row["status"] == "skipped")
     assert skipped["path"] == path[1:]
-    assert skipped["why"].startswith("Elixir's docs are not cached: ")
+    assert skipped["reason"].startswith("Elixir's docs are not cached: ")

@@ -70,7 +70,7 @@ async def test_each_request_is_counted_once(tmp_path, mode):
         assert sum((Counter(row.packages) for row in stored(hub)), Counter()) == {"oak": 10}
         assert f'"hits">{1 - states["miss"] / states.total():.0%}<' in page
         admin = await hub.key("root", "admin")
-        assert (await admin.get("/api/admin/mirror/stats")).value["answers"] == {
+        assert (await admin.get("/api/admin/mirror/stats")).value["responses"] == {
             "hit": 0,
             "miss": 0,
         } | states
