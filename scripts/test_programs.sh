@@ -195,6 +195,7 @@ install_hex_clients() {
 # Unless TEST_CLIENTS is `current`, tests use the developer's mix if it has Hex, or the oldest one.
 select_mix() {
   local each found=()
+  use_given_clients
   if [ "${TEST_CLIENTS:-}" = current ]; then
     export PATH="$CURRENT_MIX_HOME/bin:$PATH" MIX_HOME="$CURRENT_MIX_HOME"
   elif [ -d "$OLDEST_MIX_HOME/archives" ] && ! (cd / && HEX_OFFLINE=1 mix hex.info) </dev/null >/dev/null 2>&1; then
@@ -204,6 +205,33 @@ select_mix() {
     [ ! -d "$each" ] || found+=("${each##*/hex-}")
   done
   [ ${#found[@]} = 0 ] || say "Hex clients: ${found[*]}" # Debian testing's version changes
+}
+
+# TEST_HEX_ARCHIVES and TEST_REBAR3 replace the current clients, but use their Elixir and Erlang.
+use_given_clients() {
+  local erlang="$PROGRAMS_DIR/erlang-current/bin" home
+  if [ -n "${TEST_HEX_ARCHIVES:-}" ]; then
+    compgen -G "$TEST_HEX_ARCHIVES/hex-*" >/dev/null || fail "TEST_HEX_ARCHIVES has no Hex archive."
+    home=$(link_given "$TEST_HEX_ARCHIVES" archives)
+    ln -sfn "$CURRENT_MIX_HOME/elixir" "$CURRENT_MIX_HOME/bin" "$home"
+    CURRENT_MIX_HOME=$home
+  fi
+  if [ -n "${TEST_REBAR3:-}" ]; then
+    [ -x "$TEST_REBAR3" ] || fail "TEST_REBAR3 is not an executable file."
+    CURRENT_REBAR3_HOME=$(link_given "$TEST_REBAR3" escript/rebar3)
+    write_wrappers "$CURRENT_REBAR3_HOME" "$CURRENT_REBAR3_HOME/escript:$erlang" rebar3
+  fi
+}
+
+# link_given PATH NAME: prints a directory in which NAME links to PATH. Each path has its own,
+# because several checkouts may share PROGRAMS_DIR.
+link_given() {
+  local target home
+  target=$(realpath -- "$1")
+  home="$PROGRAMS_DIR/given-$(cksum <<<"$target" | cut -d' ' -f1)"
+  mkdir -p "$(dirname "$home/$2")"
+  [ -L "$home/$2" ] || ln -s "$target" "$home/$2"
+  printf '%s\n' "$home"
 }
 
 install_oldest_hex() {

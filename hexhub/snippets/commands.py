@@ -104,9 +104,10 @@ def mix_policy(target: Target) -> str:
 
 def rebar3_publish(target: Target) -> str:
     """The commands that publish a package to the hub with rebar3."""
-    # With `--repo hexpm`, rebar3 3.28 crashes, and writes the key to rebar3.crashdump.
-    repository = f" --repo {target.repository}" if target.private else ""
-    return _with_api(target, f"rebar3 hex publish{repository} --yes")
+    # This needs the version in `config_files.rebar3_plugin`. With rebar3 3.27.1 or later, an
+    # earlier plugin crashes on a full repository name, and writes the keys to rebar3.crashdump.
+    repository = f"hexpm:{target.repository}" if target.private else "hexpm"
+    return _with_api(target, f"rebar3 hex publish --repo {repository} --yes")
 
 
 GLEAM_EXPORT = "rm -rf build && gleam export hex-tarball"

@@ -98,7 +98,8 @@ def rebar3_dependency(target: Target) -> str:
 def rebar3_plugin(target: Target) -> str:
     """The rebar.config entries for the publishing plugin."""
     organization = f", {_rebar3_organization(target)}" if target.private else ""
-    return f"{{project_plugins, [rebar3_hex]}}.\n{{hex, [{{doc, edoc}}{organization}]}}."
+    plugin = '{rebar3_hex, "~> 7.6"}'
+    return f"{{project_plugins, [{plugin}]}}.\n{{hex, [{{doc, edoc}}{organization}]}}."
 
 
 def _rebar3_organization(target: Target) -> str:

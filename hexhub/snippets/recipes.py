@@ -48,7 +48,7 @@ class Recipe:
 
 
 def mix(target: Target) -> Recipe:
-    """Return the steps for mix. They are the same for Hex 2.0 to 2.6."""
+    """Return the steps for mix. They are the same for Hex 2.0 to 2.8."""
     if not replaces_hexpm(target):
         return _plain(target)
     # rebar3 downloads a dependency's plugins while compiling it, which then needs the key.

@@ -20,7 +20,7 @@ SECTIONS = (
     *("main", "hub", "http", "profile", "machine", "authorities", "project", "project_checks"),
     *("edits", "removal", "fetch_check", "mix_check", "tools", "programs", "old_setup", "common"),
 )
-NEWEST_HEX, NEWEST_REBAR3 = "2.6.0", "3.28.0"
+NEWEST_HEX, NEWEST_REBAR3 = "2.8.0", "3.28.1"
 """The newest clients that are known to accept the hub's RSA key for `hexpm`."""
 COMMANDS = frozenset({"setup", "login", "status", "run", "logout", "undo", "help"})
 """The commands that could also be the name of an organization."""

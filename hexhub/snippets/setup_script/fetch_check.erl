@@ -59,12 +59,15 @@ fetch_with(rebar3, Rebar3, _, Sample, Dir, Profile) ->
         end
     end).
 
+%% The cause is in a warning, in the debug line of a failed request, or at the end of the output.
 %% Older versions describe a bad signature as a deprecated format, and advise disabling the check.
 rebar3_cause(Output) ->
-    Last = lists:last(re:split([Output, "\n"], "get_package (?:request )?failed:? ")),
-    case matches(Output, "record format that has been deprecated") of
-        true -> "The registry entry is unverified.";
-        false -> re:replace(Last, "\\n +|\\n.*Failed to update(?s).*", "", [global])
+    IsUnverified = matches(Output, "record format that has been deprecated"),
+    Parts = re:split([Output, "\n"], "get_package (?:request )?failed:? |Failed to update package \\S+ from repo \\S+[,:] "),
+    case Parts of
+        _ when IsUnverified -> "The registry entry is unverified.";
+        [Whole] -> lists:join("\n", lists:reverse(lists:sublist(lists:reverse(string:lexemes(Whole, "\n")), 12)));
+        _ -> re:replace(lists:last(Parts), "\\n +|\\n.*===>(?s).*", "", [global])
     end.
 
 report_fetch(Client, nil) -> print("~ts reached the hub, which has no public package to verify now.", [Client]);

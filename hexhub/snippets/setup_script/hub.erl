@@ -108,8 +108,7 @@ revoke_if_issued(#{key := Key}, Connect) ->
 verify_access(Key, Required) ->
     #{organizations := Organizations} = Access =
         case request(get, "/setup/profile", Key, none) of
-            %% A member of 0.11.0 does not report installers.
-            {200, #{<<"has_upstream">> := HasUpstream} = Fields} -> maps:merge(#{has_installers => HasUpstream}, atom_keys(Fields));
+            {200, #{<<"organizations">> := _} = Fields} -> atom_keys(Fields);
             {401, _} when Key == nil -> fail("This hub requires an API key. Sign in, or set HUB_KEY.", []);
             {401, _} = Response -> fail("The hub rejected the API key: ~ts~nSet HUB_KEY to another key, "
                                         "or use the login command.", [describe_response(Response)]);

@@ -24,7 +24,7 @@ report(Name, State) ->
     catch throw:_ -> ok
     end.
 """
-"""Repeats the two lookups of `rebar3 hex publish --repo acme`, which crashes if both succeed."""
+"""Repeats the two lookups of `--repo acme` before rebar3_hex 7.3, which crashes if both succeed."""
 
 
 @pytest.fixture(
@@ -107,7 +107,7 @@ def test_globally_listed_organizations_follow_those_of_the_project(laptop):
 
 def test_the_publishing_step_selects_its_organization(lab, laptop):
     terms = lab.block("rebar3, Laptop, Publish a package: Add")
-    output, _ = fetch(laptop, terms.replace("rebar3_hex", "probe") + "\n")
+    output, _ = fetch(laptop, re.sub(r"\{rebar3_hex, .*?\}", "probe", terms) + "\n")
     assert set(re.findall(r"found (\S+)", output.text)) == {"hexpm:acme"}
 
 

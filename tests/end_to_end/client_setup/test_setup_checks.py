@@ -81,6 +81,29 @@ def test_unknown_output_of_hex_neither_stops_a_job_nor_passes(world, laptop):
     assert (laptop.directory / "deps/ex_core").is_dir()
 
 
+@pytest.mark.parametrize(
+    ("line", "cause", "advice"),
+    [
+        (
+            "Failed to update package a from repo hexpm, the registry key lists of the repo could"
+            " not be updated: key_list_unavailable",
+            "key_list_unavailable",
+            "rejected the hub's signature",
+        ),
+        ("Uncaught error: enospc", "enospc", "Correct this error"),
+    ],
+)
+def test_the_error_of_rebar3_is_shown_after_its_debug_lines(laptop, line, cause, advice):
+    laptop.copy_profile("work")
+    shim = f'touch "${{REBAR_CONFIG%/*}}/started"; seq -f "===> debug %g" 30; echo "===> {line}"'
+    laptop.write("shims/rebar3", f"#!/bin/sh\n{shim}\n")
+    laptop.run("chmod +x ~/shims/rebar3; rm mix.exs")
+    output = laptop.try_run(f"PATH=~/shims:$PATH {SAVED} status")
+    assert (output.code, cause in output.text, advice in output.text) == (1, True, True), (
+        output.text
+    )
+
+
 def test_a_blocked_private_dependency_fails(world, laptop):
     laptop.copy_profile("work")
     laptop.run("rm rebar.config rebar.config.script")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 from tests.end_to_end.support.blocking_proxy import default_proxy
 from tests.programs import FRUGAL_ERLANG, not_installed, require
 from tests.support.node import Output, run
+from tests.support.packages import Requirement, tarball
 from tests.support.processes import Started
 
 DEFAULT = os.environ.get("TEST_CLIENTS") or "oldest"
@@ -34,6 +36,26 @@ def path_with(version: str) -> str:
     return f"{folder}:{folder.parents[1] / 'erlang-current/bin'}:{os.environ['PATH']}"
 
 
+def plugin_packages() -> list[bytes]:
+    """Return rebar3_hex and its dependencies as tarballs, if TEST_REBAR3_HEX names their builds."""
+    folder = os.environ.get("TEST_REBAR3_HEX")
+    versions = {
+        app.stem: re.findall(r'\{vsn,\s*"(.*?)"', app.read_text())[0]
+        for app in (Path(folder).glob("*/ebin/*.app") if folder else ())
+    }
+    assert not folder or "rebar3_hex" in versions, "TEST_REBAR3_HEX lacks rebar3_hex/ebin"
+    found = []
+    for name, version in versions.items():
+        needs = {each: versions[each] for each in versions if name == "rebar3_hex" != each}
+        deps = ", ".join(f'{{{each}, "{wanted}"}}' for each, wanted in needs.items())
+        built = Path(folder, name, "ebin").iterdir()
+        files = {f"ebin/{each.name}": each.read_bytes() for each in built}
+        files["rebar.config"] = f"{{deps, [{deps}]}}.\n".encode()
+        requirements = {each: Requirement(wanted) for each, wanted in needs.items()}
+        found.append(tarball(name, version, files, requirements=requirements))
+    return found
+
+
 @dataclass(frozen=True)
 class Repository:
     """An entry of rebar3's `repos`."""
@@ -49,6 +71,7 @@ class Repository:
             f'name => <<"{self.name}">>',
             f'repo_url => <<"{self.url}">>',
             f'repo_public_key => <<"{pem}">>',
+            "repo_root_keys => undefined",
         ]
         if self.key is not None:
             fields.append(f'repo_key => <<"{self.key}">>')

@@ -263,8 +263,7 @@ def _publish(target: Target, tool: str) -> list[Step]:
     tool_notes = {
         "mix": "This also publishes documentation, which needs ex_doc in deps. "
         "Without it, run mix hex.publish package.",
-        "rebar3": "rebar3 does not report a pending approval or secret scan findings, "
-        "so check the package page afterward.",
+        "rebar3": "rebar3 does not report secret scan findings, so check the package page.",
         "gleam": "Adjust the package name and version. Do not use gleam publish, which connects to hex.pm.",
     }
     publish = _step(
@@ -276,13 +275,16 @@ def _publish(target: Target, tool: str) -> list[Step]:
         else "The command contains your new API key.",
         "" if target.private else "Everyone who can read this hub can download the source code.",
         tool_notes[tool],
-        "Before rebar3 3.28, add --repo hexpm." if tool == "rebar3" and not target.private else "",
     )
     if tool == "gleam":
         return [publish]
     if tool == "mix":
         return [*_prepare_mix_publish(target), publish]
-    note = "Merge the second line with any existing hex term."
+    note = (
+        "Merge the second line with any existing hex term. Before rebar3 3.27.1, use the plugin "
+        'version "7.1.0". After changing the version, delete _build: an outdated plugin can '
+        "write your keys to rebar3.crashdump."
+    )
     if not target.has_upstream:
         note += (
             " This hub has no upstream, so it cannot serve the plugin. Put rebar3_hex and its"
