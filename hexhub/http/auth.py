@@ -202,7 +202,7 @@ async def _key_or_token_actor(call: Call, value: str) -> Actor:
         return await _look_up(call, _secret_actor, value)
     except Unauthenticated as error:
         # Hex sends API keys without the prefix, and a CI job's key with it.
-        if value.startswith("Bearer ") and client_workarounds.handles_auth_errors(call.user_agent):
+        if value.startswith("Bearer ") and client_workarounds.renews_tokens(call.user_agent):
             raise RejectedToken(str(error)) from None
         raise
 

@@ -12,6 +12,7 @@ READS_AS_SUCCESS = frozenset({400, 406, 408, 411, 413, 429, 503, 504})
 _MESSAGE_CRASHES = re.compile(r"(?<![\w/.-])hex/2\.(?:[1-4]\.|5\.0-)", re.IGNORECASE)
 """`Hex/2.2.2 (Elixir/1.18.0)` up to 2.2, `hex_core/0.15.0 hex/2.4.2` since."""
 _HEX_VERSION = re.compile(r"(?<![\w/.-])hex/([0-9]{1,4})\.([0-9]{1,4})\.", re.IGNORECASE)
+_HEX_CORE_VERSION = re.compile(r"hex_core/([0-9]{1,4})\.([0-9]{1,4})\.")
 _ERLANG_CLIENT = re.compile(r"(?:hex_core|hex|mix|rebar3?)/|hexhub-setup", re.IGNORECASE)
 
 
@@ -35,6 +36,14 @@ def handles_auth_errors(agent: str) -> bool:
     """
     found = _HEX_VERSION.search(agent)
     return found is not None and (int(found[1]), int(found[2])) >= (2, 6)
+
+
+def renews_tokens(agent: str) -> bool:
+    """Whether this client renews a rejected token: Hex 2.6, or rebar3 with hex_core 0.21."""
+    core = _HEX_CORE_VERSION.match(agent)
+    if core is None or is_hex(agent):
+        return handles_auth_errors(agent)
+    return (int(core[1]), int(core[2])) >= (0, 21)
 
 
 def is_hex(agent: str) -> bool:

@@ -30,11 +30,13 @@ SCOPES = ("api", "api:read", "api:write", "repositories", scopes.ASSISTANT)
 
 UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
+HEX_CLIENT_ID = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
+
 SEEDED: Mapping[str, OauthClient] = {
     client.client_id: client
     for client in (
         OauthClient(
-            client_id="78ea6566-89fd-481e-a1d6-7d9d78eacca8",
+            client_id=HEX_CLIENT_ID,
             name="Hex CLI",
             grants=(DEVICE, REFRESH, KEY, CODE),
             scopes=("api", "api:read", "api:write", "repositories"),

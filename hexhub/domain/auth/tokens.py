@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import hmac
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -228,16 +227,22 @@ def revoke_of_key(tx: Transaction, origin: Origin, owner: str, jti: str, now: da
 
 
 def revoke_presented(
-    tx: Transaction, key: TokenKey, presented: str, client_id: str, now: datetime
+    tx: Transaction, key: TokenKey, presented: str, client_id: str | None, now: datetime
 ) -> None:
-    """Revoke the pair of a token if it belongs to this client; otherwise do nothing."""
+    """Revoke the pair of a token if it belongs to this client; otherwise do nothing.
+
+    A token from a key exchange, which has no session, needs no client ID.
+    """
     tx.mark_revocation()
     try:
         claims = key.read(presented, None)
     except Malformed:
         return
     row = _row_of(tx, claims) or next(tx.find(Token, "refresh", claims.jti), None)
-    if row is not None and hmac.compare_digest(row.client, client_id.lower()):
+    if row is None:
+        return
+    is_own = not row.session if client_id is None else row.client == client_id.lower()
+    if is_own:
         revoke(tx, row, now)
 
 

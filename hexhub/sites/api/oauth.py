@@ -16,6 +16,7 @@ from hexhub.domain.accounts import scopes, sessions
 from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients, setup_keys, tokens
 from hexhub.domain.auth.device_codes import Codes
 from hexhub.domain.auth.tokens import IssuedTokens
+from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import OauthRefused, SsoRequired, Unauthenticated
 from hexhub.formats.configuration.rate_limits import AUTH
 from hexhub.formats.crypto import sealed
@@ -145,8 +146,11 @@ async def token(call: Call) -> StreamResponse:
     grant = GRANTS.get(name)
     if grant is None:
         raise OauthRefused("unsupported_grant_type", "Unsupported grant type")
+    client_id = _text(call, "client_id")
+    if client_id is None and name == oauth_clients.KEY:  # the API key identifies a script
+        client_id = oauth_clients.HEX_CLIENT_ID
     with call.hub.store.view() as view:
-        client = oauth_clients.find(view, _text(call, "client_id"))
+        client = oauth_clients.find(view, client_id)
     oauth_clients.require_grant(client, name)
     if client is oauth_clients.SETUP:
         return await _issue_setup_key(call)
@@ -256,17 +260,23 @@ GRANTS: dict[str, Grant] = {
 
 @routes.post("/oauth/revoke", allow=access.OPEN)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke a token pair or a setup key. Always returns an empty 200, as OAuth requires."""
+    """Revoke a token pair, a job's key or a setup key. Always returns an empty 200 (RFC 7009)."""
     presented, client_id = _text(call, "token"), _text(call, "client_id")
-    if presented is not None and client_id == oauth_clients.SETUP.client_id:
-        with suppress(Unauthenticated, SsoRequired):  # for the request log
-            call.actor = auth.key_actor(call, presented)
-        if key := auth.find_key(call, presented):
-            await call.hub.store.transact(setup_keys.revoke_own, call.origin, key.lookup, call.now)
-    elif presented is not None and client_id is not None:
-        await call.hub.store.transact(
+    if presented is None:
+        return responses.empty(200, headers=NO_STORE)
+    store, key = call.hub.store, auth.find_key(call, presented)
+    if key is None:
+        await store.transact(
             tokens.revoke_presented, call.hub.keys.token_key, presented, client_id, call.now
         )
+        return responses.empty(200, headers=NO_STORE)
+    with suppress(Unauthenticated, SsoRequired):  # for the request log and the audit log
+        call.actor = auth.key_actor(call, presented)
+    # Any other key stays valid: holding a shared CI key must not suffice to revoke it.
+    if key.provenance is not None:
+        await store.transact(publishers.revoke_job_key, call.origin, key, call.now)
+    elif client_id == oauth_clients.SETUP.client_id:
+        await store.transact(setup_keys.revoke_own, call.origin, key.lookup, call.now)
     return responses.empty(200, headers=NO_STORE)
 
 

@@ -1,4 +1,4 @@
-"""Hex 2.6 is prompted to renew a rejected token. Earlier clients get the responses they expect."""
+"""Current clients are prompted to renew a rejected token. Earlier ones get the responses they expect."""
 
 from datetime import timedelta
 
@@ -9,10 +9,12 @@ from tests.hexhub.packages import package
 from tests.hexhub.sites.api.key_exchange import exchange
 
 CURRENT = "hex_core/0.21.1 hex/2.6.0 (elixir/1.20.4) (OTP/29) (erts/17.0)"
+REBAR3 = ("hex_core/0.22.0 (rebar3/3.28.1) (httpc)", "hex_core/0.21.1 (httpc) (OTP/29)")
 OLDER = (
     "Hex/2.0.6 (Elixir/1.18.0) (OTP/27)",
     "hex_core/0.19.0 hex/2.5.1 (elixir/1.19.5)",
     "hex_core/0.18.0 (rebar3/3.27.0) (httpc)",
+    "hex_core/0.20.1 (rebar3/3.28.0) (httpc)",
 )
 PATHS = (
     "/repo/repos/acme/packages/oak",
@@ -47,8 +49,9 @@ async def test_only_a_current_client_is_challenged(hub, key, cause):
     else:
         await key.delete("/api/keys")
 
-    assert await outcomes(client, CURRENT) == {(401, CHALLENGE)}
-    assert await outcomes(client, CURRENT, ["/api/users/me"]) == {(401, CHALLENGE)}
+    for agent in (CURRENT, *REBAR3):
+        assert await outcomes(client, agent) == {(401, CHALLENGE)}
+        assert await outcomes(client, agent, ["/api/users/me"]) == {(401, CHALLENGE)}
     for agent in OLDER:
         assert await outcomes(client, agent) == {(404, None)}
         assert await outcomes(client, agent, ["/api/users/me"]) == {(401, "Basic realm=hex")}

@@ -578,6 +578,18 @@ async def test_an_invalid_revocation_returns_200_and_revokes_nothing(
     assert (await bearer(hub, "mara", tokens).get("/api/users/me")).status == 200
 
 
+async def test_a_script_exchanges_a_key_and_revokes_the_token_without_a_client_id(hub, mara):
+    secret = (await hub.key("mara", "api")).authorization
+    fields = {"grant_type": "client_credentials", "client_secret": secret, "scope": "api:read"}
+    tokens = (await hub.nobody.post("/api/oauth/token", fields)).value
+    script = bearer(hub, "mara", tokens)
+
+    await hub.nobody.post("/api/oauth/revoke", {"token": secret})  # the key itself stays valid
+    assert (await script.get("/api/users/me")).status == 200
+    await hub.nobody.post("/api/oauth/revoke", {"token": tokens["access_token"]})
+    assert (await script.get("/api/users/me")).status == 401
+
+
 async def test_revoking_by_hash_ends_the_session(hub: TestHub, mara: Person) -> None:
     tokens, other = await authorize_device(hub, "mara"), await authorize_device(hub, "mara")
     digest = hashlib.sha256(tokens["refresh_token"].encode()).hexdigest()

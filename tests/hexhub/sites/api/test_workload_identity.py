@@ -48,6 +48,14 @@ async def test_the_audience_is_the_hub_and_never_hexpm(hub, ci):
     assert (refused.status, refused.value["error"]) == (400, "invalid_grant")
 
 
+@pytest.mark.parametrize("client_id", [None, "78ea6566-89fd-481e-a1d6-7d9d78eacca8"])
+async def test_a_revoked_token_stops_working(hub, ci, client_id):
+    client = await job(hub, ci, "package:acme/core")
+    fields = {"token": client.authorization.removeprefix("Bearer "), "client_id": client_id}
+    assert (await hub.nobody.post("/api/oauth/revoke", fields)).status == 200
+    assert (await client.publish(package("core"), repository="acme")).status == 401
+
+
 async def test_a_package_scope_publishes_only_that_package(hub, mara, ci):
     client = await job(hub, ci, "package:acme/core")
     release = "/api/repos/acme/packages/core/releases/1.0.0"
