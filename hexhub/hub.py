@@ -341,7 +341,11 @@ class Hub:
     @property
     def admission_settings(self) -> admission.Settings:
         """The dependency check and secret scan settings that apply to new releases."""
-        return admission.Settings(self.dependency_check, self.access_settings.secret_scan)
+        return admission.Settings(
+            self.dependency_check,
+            self.access_settings.secret_scan,
+            protects_private_names=not self.test_mode,
+        )
 
     @property
     def package_size(self) -> int:

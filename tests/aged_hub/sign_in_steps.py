@@ -98,6 +98,8 @@ async def sign_in_without_passwords(site: Site) -> None:
 async def use_test_mode(site: Site) -> None:
     """The routes for the Hex client's own test suite."""
     await site.node.restart(HEX_TEST_MODE="true")
+    await site.api("POST", "/user", {"username": "fixture", "email": "fixture@example.com"})
+    await site.api("POST", "/key", {"username": BUSY, "name": "fixture"})
     await site.api("POST", "/repo", {"name": "fixtures"})
     client = {"client_id": "00000000-0000-4000-8000-000000000000", "name": "Tests"}
     await site.api("POST", "/oauth_client", client)

@@ -56,6 +56,8 @@ class Settings:
 
     dependency_check: str = "off"
     secret_scan: str = "off"
+    protects_private_names: bool = True
+    """False only in test mode, because Hex's suite publishes one name privately and publicly."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +156,8 @@ def _check_new_name(view: View, submission: Submission, package: Package | None)
 
 def _check_not_private(view: View, submission: Submission, _: Package | None) -> None:
     release, publisher = submission.release, submission.publisher
-    if release.repository == PUBLIC and publisher is not None:
+    is_checked = release.repository == PUBLIC and submission.settings.protects_private_names
+    if is_checked and publisher is not None:
         private_names.check_public_release(view, publisher, release.package)
 
 

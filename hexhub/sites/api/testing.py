@@ -6,14 +6,16 @@ import secrets
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import organizations, permissions, scopes, sessions, users
-from hexhub.domain.auth import device_codes, oauth_clients, tokens
+from hexhub.domain.accounts import organizations, permissions, scopes, sessions, two_factor, users
+from hexhub.domain.auth import device_codes, keys, oauth_clients, tokens
+from hexhub.domain.core import audit
 from hexhub.errors import HubError, Invalid, NotFound
-from hexhub.http import responses
+from hexhub.formats.crypto import sealed
+from hexhub.http import otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.schema import OauthClient, Session, User
-from hexhub.sites.api import access, oauth
+from hexhub.sites.api import access, oauth, render, users as users_api
 from hexhub.sites.api.pipeline import api
 
 ALL_SCOPES = ["api", "api:read", "api:write", "repositories"]
@@ -29,6 +31,46 @@ async def _testing(call: Call, handler: Handler) -> StreamResponse:
 
 
 routes = Routes(_testing)
+
+
+@routes.post("/user", allow=access.OPEN)
+async def create_user(call: Call) -> StreamResponse:
+    """Register a user, with two-factor authentication if `tfa` has a base32 `secret`."""
+    response = await users_api.create(call)
+    factor, user = call.parameter("tfa"), _user(call)
+    if user is not None and isinstance(factor, dict) and isinstance(factor.get("secret"), str):
+        store, name = call.hub.store, user.username
+        secret = sealed.wrap(
+            call.hub.keys.sealing_key,
+            otp.PURPOSE,
+            factor["secret"].encode(),
+            secrets.token_bytes(12),
+            store.schema_number,
+        )
+        await store.transact(two_factor.begin, name, secret, call.now)
+        await store.transact(two_factor.confirm, call.origin, name, secret, (), call.now)
+    return response
+
+
+@routes.post("/key", allow=access.OPEN)
+async def create_key(call: Call) -> StreamResponse:
+    """Create a user's API key without a credential."""
+    hub, user = call.hub, _user(call)
+    if user is None:
+        return responses.plain(call, {"error": "User not found"}, status=400)
+    secret = hub.new_secret()
+    key = await hub.store.transact(
+        keys.create,
+        audit.OPERATOR,
+        f"user:{user.username}",
+        call.parameter("name"),
+        call.parameter("permissions"),
+        None,
+        hub.secret_hash(secret),
+        call.now,
+    )
+    with hub.store.view() as view:
+        return responses.plain(call, render.key(hub, view, key, call.actor, secret), status=201)
 
 
 @routes.post("/repo", allow=access.OPEN)

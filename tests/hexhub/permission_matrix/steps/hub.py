@@ -274,6 +274,8 @@ async def use_test_mode(probe):
     (by,) = named(probe.world.callers, ["key of stranger"])
     code = (await grants.device(probe.hub))["user_code"]
     with patch.object(type(probe.hub.hub), "test_mode", property(lambda _: True)):
+        await probe.post("/api/user", {"username": "fixture", "email": "fixture@example.com"})
+        await probe.post("/api/key", {"username": "stranger", "name": "fixture"})
         await probe.post("/api/repo", {"name": "fixtures"}, by=by)
         await probe.post("/api/oauth_client", {"client_id": "00000000-0000-4000-8000-000000000000"})
         await probe.post("/api/oauth_token", {"username": "stranger"})

@@ -13,6 +13,8 @@ from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import package
 
 ROUTES = [
+    ("POST", "/api/user"),
+    ("POST", "/api/key"),
     ("POST", "/api/repo"),
     ("POST", "/api/oauth_client"),
     ("POST", "/api/oauth_token"),
@@ -60,6 +62,20 @@ async def test_test_mode_registers_users_and_creates_organizations(testing: Test
     assert (await testing.nobody.get("/repo/repos/testorg/packages/oak")).status == 200
     assert (await testing.nobody.get("/repos/testorg/packages/oak")).status == 404
     assert (await testing.nobody.post("/api/repo", {"name": "other"})).status == 401
+
+
+async def test_test_mode_creates_keys_and_users_with_a_second_factor(testing: TestHub) -> None:
+    account = {"username": "user", "email": "user@mail.com", "password": "hunter42"}
+    created = await testing.nobody.post("/api/user", account | {"tfa": {"secret": "A" * 16}})
+    assert created.status == 201
+    assert (await testing.basic("user", "hunter42").get("/api/keys")).status == 401
+
+    key = await testing.nobody.post("/api/key", {"username": "user", "name": "my_key"})
+    user = Person(testing, "user", key.value["secret"])
+    await user.post("/api/repo", {"name": "testorg"})
+    for repository in ("testorg", None):  # refused outside test mode
+        assert (await user.publish(package("oak"), repository=repository)).status == 201
+    assert (await testing.nobody.post("/api/key", {"username": "other"})).status == 400
 
 
 async def test_test_mode_creates_oauth_clients_and_tokens(testing: TestHub) -> None:
