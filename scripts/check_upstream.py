@@ -2,8 +2,9 @@
 
 Requires Elixir, Erlang/OTP 25 or later, and curl. The clients are installed in a temporary home.
 The hub receives HEXHUB_UPSTREAM_VERIFY, HEXHUB_UPSTREAM_CA_FILE and HTTPS_PROXY, if they are set.
-It also checks the setup, private packages, a blocked package and `mix hex.publish --wait`.
-The exit code is 0 only if every check passed, except for `--wait` before Hex 2.7.
+It also checks the setup, private packages, a blocked package, a rebar3 plugin in a mix project,
+`rebar3 hex publish` and `mix hex.publish --wait`. The exit code is 0 only if every check passed,
+except for `--wait` before Hex 2.7, and rebar3_hex if another upstream lacks it.
 """
 
 from __future__ import annotations

@@ -38,6 +38,7 @@ class Machine:
         project.mkdir(exist_ok=True)
         home.mkdir(exist_ok=True)
         for file, text in files.items():
+            (project / file).parent.mkdir(parents=True, exist_ok=True)
             (project / file).write_text(text, "utf-8")
         environment = {
             "PATH": f"{self.folder / 'bin'}:{self.path}",

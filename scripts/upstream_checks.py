@@ -16,6 +16,8 @@ from scripts.temporary_hub import StepFailed, TemporaryHub
 
 PACKAGE = "telemetry"
 """An Erlang package without dependencies, which both clients can fetch."""
+PLUGIN = "pc"
+"""The rebar3 plugin that most NIFs need. Without C sources, it compiles nothing."""
 ORGANIZATION, PRIVATE_PACKAGE = "acme", "hexhub_check_private"
 CLIENTS = {"mix": ("mix deps.get", "mix.lock"), "rebar3": ("rebar3 get-deps", "rebar.lock")}
 FIRST_HEX_WITH_WAIT = (2, 7)
@@ -90,7 +92,8 @@ def check_public(client: str, prefix: str, lab: Lab) -> str:
     else:
         script = render("mirror-rebar3", target)
         if lab.pem is not None:
-            entry = f'#{{name => <<"hexpm">>, repo_public_key => <<"{lab.pem}">>}}'
+            keys = f'repo_public_key => <<"{lab.pem}">>, repo_root_keys => undefined'
+            entry = f'#{{name => <<"hexpm">>, {keys}}}'
             files["rebar.config"] += f"{{hex, [{{repos, [{entry}]}}]}}.\n"
     name, start = f"{client}-{'repo' if prefix else 'transparent'}", len(lab.hub.read_log())
     lab.machine.run(name, script, files)
@@ -158,6 +161,49 @@ def check_blocked(client: str, lab: Lab) -> str:
     return "passed: the client refused its cached copy"
 
 
+def check_plugin(lab: Lab) -> str:
+    """Compile a mix project whose dependency makes rebar3 fetch a plugin."""
+    hooks = f"{{provider_hooks, [{{pre, [{{compile, {{{PLUGIN}, compile}}}}]}}]}}."
+    files = {
+        "mix.exs": _mix_project("check", "1.0.0", 'deps: [{:native, path: "native"}]'),
+        "native/rebar.config": f"{{plugins, [{PLUGIN}]}}.\n{hooks}\n",
+        "native/src/native.app.src": _rebar3_application("native"),
+    }
+    setup, start = _profile(Target(lab.hub.url, "hexpm")), len(lab.hub.read_log())
+    lab.machine.run("mix-plugin", f"{setup}\nmix compile", files)
+    if not _served(lab.hub, start, f"/repo/packages/{PLUGIN}"):
+        raise StepFailed(f"rebar3 did not fetch {PLUGIN} from the hub")
+    return f"passed: rebar3 fetched and ran {PLUGIN}"
+
+
+def _rebar3_application(name: str) -> str:
+    return (
+        f'{{application, {name}, [{{description, "A check"}}, {{vsn, "1.0.0"}},'
+        ' {licenses, ["MIT"]}, {links, []}, {applications, [kernel, stdlib]}]}.\n'
+    )
+
+
+def check_rebar3_publish(lab: Lab) -> str:
+    """Publish a private package with the upstream's rebar3_hex, as the manual describes."""
+    is_hexpm = lab.pem is None
+    if not is_hexpm and lab.hub.download("/repo/packages/rebar3_hex") is None:
+        return "skipped: this upstream does not serve rebar3_hex"
+    target, name = lab.organization, "hexhub_check_erlang"
+    files = {
+        "rebar.config": render("rebar3-plugin", target) + "\n",
+        f"src/{name}.app.src": _rebar3_application(name),
+        f"src/{name}.erl": f"-module({name}).\n",
+    }
+    publish = render("rebar3-publish", target)
+    output = lab.machine.run(
+        "rebar3-publish", f"export HUB_KEY={target.read_key}\n{_profile(target)}\n{publish}", files
+    )
+    path = f"/repos/{ORGANIZATION}/tarballs/{name}-1.0.0.tar"
+    if lab.hub.download(path, target.read_key) is None:
+        raise StepFailed(f"rebar3 reported no error, but the hub lacks the release:\n{output}")
+    return f"passed: the hub served {path}"
+
+
 def check_wait(lab: Lab) -> str:
     """Approve a staged release only after Hex has polled it."""
     version = re.search(r"(?m)^Hex (\d+)\.(\d+)", lab.versions)
@@ -189,5 +235,7 @@ CHECKS: dict[tuple[str, str], Callable[[Lab], str]] = {
     ("mix", "organization:"): partial(check_private, "organization"),
     ("mix", "plain"): partial(check_private, "repo", plain=True),
     **{(client, "blocked"): partial(check_blocked, client) for client in CLIENTS},
+    ("mix", "plugin"): check_plugin,
+    ("rebar3", "publish"): check_rebar3_publish,
     ("mix", "--wait"): check_wait,  # last, because the organization then requires approvals
 }

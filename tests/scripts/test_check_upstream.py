@@ -18,6 +18,13 @@ from tests.support.packages import rebar3_project, tarball
 from tests.support.source_registry import KEY, PEM, Registry
 
 ENTRY, TARBALL = "/packages/telemetry", "/tarballs/telemetry-1.0.0.tar"
+PLUGIN = b"""-module(pc).
+-export([init/1, do/1]).
+init(State) ->
+    Provider = providers:create([{name, compile}, {namespace, pc}, {module, pc}, {deps, []}]),
+    {ok, rebar_state:add_provider(State, Provider)}.
+do(State) -> {ok, State}.
+"""
 
 
 @pytest.fixture
@@ -34,6 +41,9 @@ def check(folder, builds, key=KEY, pem=PEM):
     programs.require("curl")
     upstream = Registry("hexpm", key=key)
     upstream.add(tarball("telemetry", "1.0.0", rebar3_project("telemetry", "1.0.0")))
+    plugin = rebar3_project("pc", "1.0.0") | {"src/pc.erl": PLUGIN}
+    for body in (tarball("pc", "1.0.0", plugin), *rebar3.plugin_packages()):
+        upstream.add(body)
     upstream.files |= builds
     (folder / "upstream.pem").write_bytes(pem)
     home = folder / "home"
@@ -55,8 +65,13 @@ def test_both_clients_fetch_through_both_routes(tmp_path, builds):
     assert results == [f"passed: the hub served {each}{TARBALL}" for each in ("", "/repo")] * 2
     assert output.code == 0
     passed = re.findall(r"(?m)^\w+ +(\S+) +passed", output.stdout)
-    assert passed[4:] == ["setup", "setup", "repo:", "organization:", "plain", "blocked", "blocked"]
-    assert re.search(r"--wait +skipped: Hex 2\.6", output.stdout)
+    optional = {
+        "publish": bool(rebar3.plugin_packages()),
+        "--wait": hex_clients.require("current").version >= (2, 7),
+    }
+    required = ["setup", "setup", "repo:", "organization:", "plain", "blocked", "blocked", "plugin"]
+    assert passed[4:] == required + [name for name, can_run in optional.items() if can_run]
+    assert output.stdout.count("skipped: ") == list(optional.values()).count(False)
     assert re.search(r"\nElixir 1\..*\nHex 2\..*\nrebar 3\.", output.stdout)
 
 
@@ -86,7 +101,7 @@ request -H 'Content-Type: application/octet-stream' --data-binary @../release.ta
   "$HEX_API_URL/repos/acme/publish"
 status=$HEX_API_URL/repos/acme/packages/hexhub_check_private/releases/2.0.0/staged
 """
-"""A stand-in for Hex 2.7, which the tests do not have."""
+"""A stand-in for Hex 2.7, which can also exit without waiting."""
 
 
 @pytest.mark.parametrize("waits", [True, False])
