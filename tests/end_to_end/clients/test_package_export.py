@@ -34,9 +34,16 @@ class Export:
 
     def client_setup(self, client):
         texts = [text for _, text in blocks(PAGE, "## Fetch from an export")]
-        text = texts[[*STYLES, "rebar3"].index(client)]
+        text = texts[["repo", "conversion", "organization", "rebar3"].index(client)]
         text = text.replace("https://hex.example.com", f"http://127.0.0.1:{self.port}")
         return text.replace("KEY", KEY).replace("PEM", self.pem)
+
+    def mix_setup(self, style, client):
+        """The page's commands for this Hex, and the style that the project then has."""
+        is_rejected = style == "organization" and hex_clients.require(client).version >= (2, 8)
+        if style == "conversion" or is_rejected:
+            return self.client_setup("conversion") + self.client_setup("repo"), "repo"
+        return self.client_setup(style), style
 
 
 def publish(node, key):
@@ -109,13 +116,13 @@ def test_nginx_requires_the_key_and_hides_the_record(export):
     assert status("/.hexhub-export/files.db", authorization=KEY) == 302
 
 
-@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("style", [*STYLES, "conversion"])
 @pytest.mark.parametrize("client", hex_clients.WITH_EXTRA)
 def test_mix_builds_and_reports_a_retirement(export, client, style, tmp_path):
-    original = export.folder / style / "shop"
+    original = export.folder / style.replace("conversion", "organization") / "shop"
     project = shutil.copytree(original, tmp_path / "shop", ignore=shutil.ignore_patterns("deps"))
     (project / "acme.pem").write_text(export.pem)
-    setup = export.client_setup(style)
+    setup, final_style = export.mix_setup(style, client)
     with blocking_proxy(tmp_path) as proxy:
         mix = Mix(tmp_path / "home", hex_clients.require(client).environment | proxy.environment)
         mix.shell(
@@ -127,7 +134,9 @@ def test_mix_builds_and_reports_a_retirement(export, client, style, tmp_path):
     assert "(security) Unsafe" in output
     assert re.findall(r"Failed to fetch record for \S+/(\w+)", output) == ["extra"]
     assert (project / "_build/dev/lib/web/ebin/Elixir.Web.beam").exists()
-    assert (project / "mix.lock").read_bytes() == (original / "mix.lock").read_bytes()
+    assert (project / "mix.lock").read_bytes() == (
+        export.folder / final_style / "shop/mix.lock"
+    ).read_bytes()
     assert proxy.possible_leaks() == []
 
 
