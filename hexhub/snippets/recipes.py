@@ -142,9 +142,16 @@ def _plain(target: Target) -> Recipe:
     if target.has_open_mirror:
         mirror, undo = [use_mirror(target)], ["mix hex.config mirror_url --delete"]
         variables = {"HEX_CDN": target.url}  # for the plugins of dependencies that rebar3 builds
+    # Only the merged repository outlasts an outage of a day. It replaces `hexpm`, so it must not
+    # meet a laptop's hex.pm sign-in, or a key, which Hex would exchange at hex.pm. A runner's
+    # earlier `mirror_url` would override its URL.
+    unattended, reset = mirror, []
+    if target.has_open_mirror and not target.merged_needs_key:
+        unattended = [_add_repository("hexpm", f"{target.url}/repo", target.fingerprint)]
+        reset = undo
     exports = [f"export {name}={value}" for name, value in variables.items()]
     install = install_builds(target)
-    add = [*_add_repositories(target, KEY), *mirror]
+    add = [*_add_repositories(target, KEY), *unattended]
     fetch = [*_git_settings(target, "mix.lock"), "mix deps.get"]
     if target.has_sources:
         # The libraries download what the hub lacks, as they would without it.
@@ -161,9 +168,9 @@ def _plain(target: Target) -> Recipe:
             *(f"mix hex.repo remove {name}" for name in _private_names(target)),
         ],
         project=[f"export HUB_KEY={target.read_key}", *fetch],
-        job=[*exports, *install, *add, *fetch],
+        job=[*exports, *install, *reset, *add, *fetch],
         configure=add,
-        image=[*install, *mirror],
+        image=[*install, *unattended],
         image_fetch=['export HEX_HOME="$(mktemp -d)"', *add, *in_image, 'rm -r "$HEX_HOME"'],
         image_variables=variables,
     )
@@ -204,8 +211,9 @@ def add_vendor(target: Target, name: str, key: str) -> str:
     return _add_repository(name, target.vendor_url(name), target.fingerprint, key)
 
 
-def _add_repository(name: str, url: str, fingerprint: str, key: str) -> str:
-    return f"mix hex.repo add {name} {url} --fetch-public-key {fingerprint} --auth-key {key}"
+def _add_repository(name: str, url: str, fingerprint: str, key: str | None = None) -> str:
+    command = f"mix hex.repo add {name} {url} --fetch-public-key {fingerprint}"
+    return command if key is None else f"{command} --auth-key {key}"
 
 
 def install_downloads(target: Target) -> list[str]:

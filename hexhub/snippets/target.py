@@ -63,10 +63,13 @@ class Target:
     anonymous_mirror: bool = True
     prefers_plain: bool = False
     """Whether the reader chose the plain setup for mix instead of the profile."""
+    merged_needs_key: bool = False
+    """In the plain setup, whether the merged repository refuses anonymous requests."""
 
     def with_plain_setup(self) -> Target:
         """Return the target for the plain setup, which sends no key for public packages."""
-        return replace(self, prefers_plain=True, anonymous_read=True)
+        needs_key = self.merged_needs_key or not self.anonymous_read
+        return replace(self, prefers_plain=True, anonymous_read=True, merged_needs_key=needs_key)
 
     @property
     def has_open_mirror(self) -> bool:

@@ -82,6 +82,23 @@ def test_a_docker_build_fetches_from_the_hub_and_stores_no_key(world, laptop, tm
     laptop.run(f'! grep -rq {key} ~ "$TMPDIR"')
 
 
+@pytest.mark.parametrize("place", ["CI", "Docker"])
+def test_a_build_uses_the_merged_repository_if_it_is_open(world, laptop, tmp_path, place):
+    (tmp_path / "secret").write_text(key := world.key())
+    with world.restarted(ANONYMOUS_READ="true"):
+        text = world.block(f"Plain setup, {place}")
+        # As an earlier job left it. A build machine has no hex.pm account.
+        laptop.run(f"rm ~/.hex/hex.config; mix hex.config mirror_url https://{HUB}")
+        if place == "Docker":
+            steps = setup_page.docker_steps(text, tmp_path / "secret")
+            text = " && ".join(f"({step})" for step in steps)
+        laptop.run(f"export HUB_KEY={key}\n{text}")
+
+    assert_fetched_from_the_hub(laptop)
+    public = [each for each in laptop.requests if "ex_open" in each.path]
+    assert {(each.path.split("/")[1], each.contains(key)) for each in public} == {("repo", False)}
+
+
 @pytest.mark.parametrize("is_plain", [True, False])
 def test_the_nix_hook_fetches_in_the_environment_of_fetch_mix_deps(world, laptop, is_plain):
     recipe = setup_page.block(world.page, "Plain setup, Nix" if is_plain else "mix, CI, Nix")

@@ -141,8 +141,7 @@ def test_the_readme_fetches_publishes_and_survives_an_outage(tmp_path: Path) -> 
     upstream, key = Registry("hexpm"), tmp_path / "upstream.pem"
     upstream.add(tarball("jason", "1.0.0", mix_project("jason", "1.0.0")))
     key.write_bytes(PEM)
-    # The mock cannot sign as hex.pm. Each run of these commands has an empty client cache.
-    connect = f"exec 2>&1\n{CONNECT}mix hex.repo set hexpm --public-key {key}\n"
+    connect = f"exec 2>&1\n{CONNECT}"  # each run has an empty client cache
     deps = "# {:dep_from_hexpm"
     try:
         with upstream.build().serve() as url:

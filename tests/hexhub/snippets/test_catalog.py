@@ -166,12 +166,19 @@ def test_mix_keeps_hexpm_if_the_hub_has_only_private_packages_to_offer():
 def test_the_plain_setup_runs_no_script_and_uses_only_an_open_mirror(name):
     text = render(name, PLAIN)
     assert "hex.repo add acme" in text
-    assert f"mirror_url {PLAIN.url}" in text
+    mirror = f"mirror_url {PLAIN.url}"
+    merged = f"hex.repo add hexpm {PLAIN.url}/repo --fetch-public-key {PLAIN.fingerprint}"
+    assert (mirror in text, merged in text) == (name == "mix-laptop", name != "mix-laptop")
+    assert not re.search("add hexpm .*--auth-key", text)
+    only_mirror = render(name, replace(PRIVATE, anonymous_read=False).with_plain_setup())
+    assert (mirror in only_mirror, merged in only_mirror) == (True, False)
     assert "hexhub-setup" not in text
     # Only a laptop runs the commands in an arbitrary directory, which may have a selector.
     assert ("HUB_PROFILE" in text) == (name == "mix-laptop")
     for setting in ("has_upstream", "anonymous_mirror"):
-        assert not re.search("mirror_url|HEX_CDN", render(name, replace(PLAIN, **{setting: False})))
+        assert not re.search(
+            "mirror_url|HEX_CDN|add hexpm", render(name, replace(PLAIN, **{setting: False}))
+        )
 
 
 def test_a_publishing_job_adds_only_the_repositories_that_its_key_reads():

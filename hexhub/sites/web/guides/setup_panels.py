@@ -239,6 +239,10 @@ def _ci(target: Target, tool: str) -> Step:
         "Outside GitHub Actions, repeat the env.sh line in each step that starts a new shell."
         if _uses_profile(target, tool)
         else "",
+        "On a machine that also uses a hex.pm account or organization, set HEX_HOME to an empty "
+        "directory for the whole job."
+        if target.prefers_plain and target.has_open_mirror
+        else "",
         _coverage_note(target, tool),
     )
 
