@@ -34,6 +34,8 @@ from hexhub.sites.api.render import Object
 
 CONCURRENCY = 16
 DESCRIPTIONS_WAIT_S = 0.7
+REGISTRY_FIELDS = ("retirement", "retirements", "requirements", "latest_stable_version")
+"""Fields whose empty value is a fact of the registry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,10 +96,34 @@ async def update(
         return stored
     if version is not None:
         retirement = to_release_row(name, known.releases[version], None, hub.now()).retirement
-        return stored | {"retirement": retirement and render.retirement(retirement)}
+        return merge(stored, {"retirement": retirement and render.retirement(retirement)})
     releases = sorted(known.releases.values(), key=lambda e: sort_key(e.version), reverse=True)
     value = _package(hub, name, releases)
-    return stored | value | {"configs": _configs(name, name, value)}
+    return merge(stored, value | {"configs": _configs(name, name, value)})
+
+
+def merge(stored: Object, built: Object) -> Object:
+    """Apply a built response to a stored one, which retains the fields that only the upstream knows.
+
+    The built one decides which releases exist and are retired. A value that it lacks for a release
+    or in `meta`, as when a tarball is unreadable, never replaces a stored one.
+    """
+    merged = _fill_in(stored, built)
+    merged |= {key: built[key] for key in REGISTRY_FIELDS if key in built}
+    if "meta" in built:
+        merged["meta"] = _fill_in(stored.get("meta"), built["meta"])
+    if isinstance(new := built.get("releases"), list) and isinstance(
+        old := stored.get("releases"), list
+    ):
+        by_version = {str(each.get("version")): each for each in old if isinstance(each, dict)}
+        merged["releases"] = [_fill_in(by_version.get(each["version"]), each) for each in new]
+    return merged
+
+
+def _fill_in(stored: object, built: object) -> Object:
+    """Combine two objects. An empty built value is only a default."""
+    old, new = (each if isinstance(each, dict) else {} for each in (stored, built))
+    return new | old | {key: value for key, value in new.items() if value}
 
 
 def _lists_others(stored: Object, known: KnownPackage) -> bool:

@@ -150,7 +150,7 @@ async def _from_cache(call: Call, mirror: Mirror, name: str, path: str) -> Strea
     value = await from_cache.find(call.hub, mirror, name, version)
     if isinstance(stored, dict):
         value = (
-            stored | value
+            from_cache.merge(stored, value)
             if value
             else await from_cache.update(call.hub, mirror, name, version, stored)
         )

@@ -89,6 +89,33 @@ async def test_a_package_a_release_and_a_search_are_built_and_count_as_no_use(wo
     assert not [row for row in mirror_of(node).index.all() if row.path.startswith("api/")]
 
 
+@pytest.mark.parametrize("has_tarball", [True, False])
+async def test_a_built_response_retains_the_stored_fields(world, node, fail, has_tarball):
+    world.upstream.publish("elm", "1.0.0")
+    release = {"version": "1.0.0", "has_docs": True, "url": "https://hex.example/elm/1.0.0"}
+    theirs = {
+        "name": "elm",
+        "downloads": {"all": 1234},
+        "meta": {"maintainers": ["Mara"]},
+        "releases": [{"version": "0.1.0"}, release],
+        "retirements": {"1.0.0": {"reason": "other"}},
+    }
+    world.upstream.files["/api/packages/elm"] = json.dumps(theirs).encode()
+    await world.advance(seconds=11)
+    assert (await request(node, "/api/packages/elm")).value == theirs
+    world.upstream.publish("elm", "1.1.0")
+    await world.advance(minutes=5)
+    await request(node, "/repo/tarballs/elm-1.1.0.tar" if has_tarball else "/repo/packages/elm")
+    await request(node, "/repo/tarballs/elm-1.0.0.tar" if has_tarball else "/repo/packages/elm")
+    await world.advance(days=2)
+    fail()
+    value = (await node.hub.nobody.get("/api/packages/elm")).value
+    assert (versions(value), value["retirements"]) == (["1.1.0", "1.0.0"], {})
+    assert (value["downloads"], value["meta"]["maintainers"]) == ({"all": 1234}, ["Mara"])
+    assert release.items() <= value["releases"][1].items()
+    assert ("licenses" in value["meta"]) == has_tarball
+
+
 async def store(world, node):
     """Have the hub store the upstream's responses about the current releases."""
     listed = [{"version": each} for each in world.upstream.releases("ash")]
