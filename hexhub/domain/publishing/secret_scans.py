@@ -11,7 +11,7 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import effective_credentials
+from hexhub.domain.accounts import effective_credentials, permissions
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, audit_params, mail_queue
 from hexhub.domain.core.audit import Origin
@@ -59,7 +59,8 @@ def exposed_keys(view: View, now: datetime) -> list[dict[str, str]]:
         for key in sorted({each.key for each in row.found if each.key}):
             owner, _, name = key.partition("/")
             active = effective_credentials.active_keys(view, owner, now)
-            if any(each.name == name and each.created_at <= row.scanned_at for each in active):
+            secret = (each for each in active if not permissions.is_url_key(each))
+            if any(each.name == name and each.created_at <= row.scanned_at for each in secret):
                 release = f"{row.repository}/{row.package} {row.version}"
                 found.append({"owner": owner, "name": name, "release": release})
     return found

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from hexhub.derived import table_scans
-from hexhub.domain.accounts import effective_credentials
+from hexhub.domain.accounts import effective_credentials, permissions
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.publishing import secret_scans
 from hexhub.errors import HubError
@@ -35,7 +35,10 @@ LIVE_KEYS_MAX = 100
 async def with_live_keys(
     store: Store, secret_hash: Callable[[str], str], scanned: ScanResult, now: datetime
 ) -> ScanResult:
-    """Replace a scan's key candidates with findings for those that are active keys, listed first."""
+    """Replace a scan's key candidates with findings for those that are active keys, listed first.
+
+    A badge or feed key is no finding, because the hub offers its URL for publication.
+    """
     if not scanned.candidates:
         return scanned
 
@@ -45,7 +48,9 @@ async def with_live_keys(
             for secret, line in candidates.items():
                 digest = secret_hash(secret)
                 key = effective_credentials.get_key(view, digest[:32])
-                if key and hmac.compare_digest(key.verifier, digest[32:]) and not key.revoked(now):
+                if key is None or not hmac.compare_digest(key.verifier, digest[32:]):
+                    continue
+                if not key.revoked(now) and not permissions.is_url_key(key):
                     found.append(Finding(file, line, LIVE_KEY, f"{key.owner}/{key.name}"))
         return found[:LIVE_KEYS_MAX]
 
