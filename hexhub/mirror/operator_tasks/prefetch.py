@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster import ClusterError
@@ -11,7 +13,7 @@ from hexhub.domain.catalog import packages, registry
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
+from hexhub.errors import HubError, Invalid, NotFound, RefusedByRule, Unreachable
 from hexhub.formats.packages.elixir_applications import APPLICATIONS
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import docs_path, entry_path, tarball_path
@@ -55,7 +57,8 @@ async def fetch_release(
     """Cache everything that a client requests to install a release, and optionally its docs."""
     if mirror.is_public and _is_own_release(mirror, name, version, checksum):
         return [FileResult(entry_path(name), "skipped", "it is published here")]
-    results = [await _fetch_entry(mirror, name)]
+    is_known = version in (await mirror.releases.cached_package(name)).releases
+    results = [await _fetch_entry(mirror, name, None if is_known else mirror.now())]
     path = tarball_path(name, version)
     tarball = await _fetch(mirror, path, lambda: mirror.tarball(name, version))
     row = mirror.index.get(path) if tarball.status in ("fetched", "had") else None
@@ -153,13 +156,13 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
     option = "" if mirror.upstream.name == PUBLIC else f" --upstream {mirror.upstream.name}"
     omissions: dict[str, str] = {}
 
-    async def load(name: str) -> list[wire.RegistryRelease]:
+    async def load(since: datetime | None, name: str) -> list[wire.RegistryRelease]:
         if mirror.names.source(name) is PackageSource.HOSTED:
             with mirror.index.store.view() as view:
                 if (hosted := registry.package(view, PUBLIC, name)) is not None:
                     return list(hosted.releases)
         try:
-            await wait_for_download(mirror, entry_path(name), lambda: _entry(mirror, name))
+            await wait_for_download(mirror, entry_path(name), lambda: _entry(mirror, name, since))
             _, known = await mirror.releases.package(name)
         except NotFound:
             return []
@@ -180,7 +183,17 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
         releases = known.entry.releases if known.entry else ()
         return [each for each in releases if each.version not in blocked]
 
-    return await version_solver.solve(name, requirement, load, mirror.upstream.name, omissions.get)
+    async def solve(since: datetime | None) -> dict[str, str]:
+        repository = mirror.upstream.name
+        return await version_solver.solve(
+            name, requirement, partial(load, since), repository, omissions.get
+        )
+
+    started_at = mirror.now()
+    try:
+        return await solve(None)
+    except (NotFound, Invalid):  # the release may be newer than the cached name list or entries
+        return await solve(started_at)
 
 
 async def wait_for_download(
@@ -227,12 +240,14 @@ def _is_own_release(mirror: Mirror, name: str, version: str, checksum: str | Non
     return checksum in checksums if checksum else bool(checksums)
 
 
-async def _entry(mirror: Mirror, name: str) -> CacheResult:
-    return (await mirror.package(name))[0]
+async def _entry(mirror: Mirror, name: str, since: datetime | None) -> CacheResult:
+    """With `since`, revalidate an older entry, or an older name list that lacks the package."""
+    await mirror.names.require_requestable(name, since=since)
+    return (await mirror.package(name, newer_than=since))[0]
 
 
-async def _fetch_entry(mirror: Mirror, name: str) -> FileResult:
-    return await _fetch(mirror, entry_path(name), lambda: _entry(mirror, name))
+async def _fetch_entry(mirror: Mirror, name: str, since: datetime | None = None) -> FileResult:
+    return await _fetch(mirror, entry_path(name), lambda: _entry(mirror, name, since))
 
 
 async def _fetch(

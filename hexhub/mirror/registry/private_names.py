@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 
 BATCH_MAX = 200
 ABSENCE_RECHECK = timedelta(seconds=10)
-"""Unknown names revalidate the list at most this often."""
+"""Clients' requests for unknown names revalidate the list at most this often."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
 """Valid upstream package names. hex.pm used to allow uppercase letters."""
 UNLISTED_DOCS = frozenset({*APPLICATIONS, "hex"})
@@ -120,13 +120,15 @@ class PrivateNames:
         if not PACKAGE_NAME.fullmatch(name) or self.source(name) is not PackageSource.UPSTREAM:
             raise NotFound
 
-    async def require_requestable(self, name: str, path: str | None = None) -> None:
+    async def require_requestable(
+        self, name: str, path: str | None = None, *, since: datetime | None = None
+    ) -> None:
         """Raise NotFound unless a package, or its file at `path`, may be requested.
 
         A name that the complete list lacks may be that of an unpublished private package. Without
         such a list, only the names of other repositories are held back, which raises the errors of
         fetching the list. Those are not withheld outright, or a vendor could make any public
-        package unavailable.
+        package unavailable. With `since`, only a list that was validated later shows an absence.
         """
         self.require_public(name)
         index = self._index
@@ -138,32 +140,36 @@ class PrivateNames:
                     return
         is_hosted = not self._is_public and name.lower() in self.hosted
         if is_hosted or await self.is_known_elsewhere(name):
-            if name not in (await self._files.entries("names"))[1]:
+            is_listed = name in (await self._files.entries("names"))[1]
+            if not is_listed and name not in (await self._files.entries("names", since))[1]:
                 raise NotFound
         elif path and (index.get(path) or name in UNLISTED_DOCS):
             return
-        elif await self._is_absent(name):
+        elif await self._is_absent(lambda listed: listed.proves_absent(name), since):
             raise NotFound
 
-    async def _is_absent(self, name: str) -> bool:
-        """Whether a current, complete list lacks a name. Concurrent callers share one request."""
+    async def _is_absent(
+        self, is_proof: Callable[[ListEntries], bool], since: datetime | None = None
+    ) -> bool:
+        """Whether a current list proves an absence. Concurrent callers share one request."""
         settings, now = self._upstream.settings, self._now()
         if settings.offline:
             return False  # nothing is sent, and the cache explains the miss
         cached = await self._cached_list()
-        if cached is not None and not cached.proves_absent(name):
+        if cached is not None and not is_proof(cached):
             return False
-        if cached is not None and timedelta() <= now - self._absent_at < ABSENCE_RECHECK:
+        is_recent = timedelta() <= now - self._absent_at < ABSENCE_RECHECK
+        if cached is not None and is_recent and (since is None or since < self._absent_at):
             return True
         try:
             # A stale list is returned after one wait, and a first one is awaited for two.
             async with asyncio.timeout(2 * settings.wait_s):
-                copy, entries = await self._files.entries("names", now)
+                copy, entries = await self._files.entries("names", since or now)
         except (HubError, TimeoutError):
             return False
-        if copy.state == "stale" or not entries.proves_absent(name):
+        if copy.state == "stale" or not is_proof(entries):
             return False
-        self._absent_at = now
+        self._absent_at = now if since is None else max(self._absent_at, since)
         return True
 
     def withheld_among(self, names: Iterable[str]) -> set[str]:
@@ -176,7 +182,8 @@ class PrivateNames:
     async def leaks_private_name(self, text: str) -> bool:
         """Whether forwarding a search would leak a local package name or an organization name.
 
-        Substrings of hosted, former and vendor names count, unless a public name has them too.
+        Substrings of hosted, former and vendor names count, unless a public name has them too. So
+        does a searched name that no listed package contains, which may be an unpublished one.
         """
         text = text.lower()
         words = set(re.findall("[a-z0-9_]+", text))
@@ -189,6 +196,10 @@ class PrivateNames:
             ours = [*self.hosted, *(row.name for row in view.scan(FormerName))]
         ours += await self.names_elsewhere()
         parts = [word for word in words if any(word in name for name in ours)]
+        if (searched := _searched_names(text)) and await self._is_absent(
+            lambda listed: any(_is_in_no_name(each, listed) for each in searched)
+        ):
+            return True
         if not named and not parts:
             return False
         for newer_than in (None, self._now()):  # revalidate, as the package may be new upstream
@@ -395,6 +406,18 @@ def _log_clash(repository: str, name: str) -> None:
     structlog.get_logger().warning(
         "hosted package name also exists upstream", repository=repository, package=name
     )
+
+
+def _searched_names(text: str) -> set[str]:
+    """Return the names in a search: its only term, and those after `name:` or `depends:`."""
+    terms = re.findall(r"\b(?:name|depends):\s*(\S+)", text)
+    if len(text.split()) == 1 and ":" not in text:
+        terms.append(text)
+    return {word for term in terms for word in re.findall("[a-z0-9_]+", re.split("[:/]", term)[-1])}
+
+
+def _is_in_no_name(part: str, listed: ListEntries) -> bool:
+    return listed.proves_absent(part) and not any(part in name.lower() for name in listed)
 
 
 def _mentions(text: str, organization: str) -> bool:

@@ -32,8 +32,8 @@ from hexhub.mirror.registry.hosted_copies import CHECKED_WITHIN
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.private_names import PACKAGE_NAME, PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
-from hexhub.mirror.signatures import verification
-from hexhub.schema import PUBLIC
+from hexhub.mirror.signatures import list_agreement, verification
+from hexhub.schema import PUBLIC, CachedFile
 
 REFRESH_AFTER = timedelta(seconds=5)
 """The age from which a cached file that contradicts the caller is fetched again."""
@@ -203,26 +203,32 @@ class ReleaseStatuses:
             return ReleaseStatus(State.REMOVED, known, removal.confirmed_at)
         return ReleaseStatus(known.state(version), known)
 
-    async def lookup(self, name: str, version: str, checksum: str | None = None) -> ReleaseStatus:
+    async def lookup(
+        self, name: str, version: str, checksum: str | None = None, since: datetime | None = None
+    ) -> ReleaseStatus:
         """Return the current status. An upstream failure is a status, not an exception.
 
         An entry whose outer checksum differs from the hexadecimal `checksum` is fetched again.
+        A release is absent only in files that were validated after `since`, the start of a check.
         """
+        recently = self._cache.now() - REFRESH_AFTER
+        since = max(since or recently, recently)
         try:
             self._names.require_public(name)
         except NotFound:
             if self._names.source(name) is not PackageSource.UPSTREAM:
-                return await self._lookup_withheld(name, version)
+                return await self._lookup_withheld(name, version, since)
             return ReleaseStatus(State.ABSENT, KnownPackage(name), self._cache.now())
         known, absent_at, stale = None, None, False
         try:
             await self._update_lists()
-            copy, known = await self._current_entry(name, version, checksum)
+            await self._names.require_requestable(name, since=since)
+            copy, known = await self._current_entry(name, version, checksum, since)
             if version not in known.releases and copy.state != "stale":
-                copy, known, absent_at = await self._compare_with_list(name, version)
+                copy, known, absent_at = await self._compare_with_list(name, version, since)
             stale = copy.state == "stale"
         except NotFound:
-            absent_at = await self._confirm_absence(name)
+            absent_at = await self._confirm_absence(name, since)
         except (HubError, TimeoutError):
             pass
         found = self._status(known or await self._files.facts.read(name, None), version)
@@ -239,7 +245,38 @@ class ReleaseStatuses:
             found = self._status(found.known, version)
             if found.state is State.UNDETERMINED:
                 return ReleaseStatus(State.ABSENT, found.known, absent_at)
+        if stale and (listed_at := await self._confirmed_by_lists(found)) is not None:
+            found = replace(found, as_of=listed_at)
         return replace(found, stale=stale)
+
+    async def _confirmed_by_lists(self, found: ReleaseStatus) -> datetime | None:
+        """Return when later lists agreed with a release whose entry could not be revalidated."""
+        name, release = found.known.name, found.release
+        row, lists = self._index.get(entry_path(name)), await self._files.cached_lists()
+        if row is None or lists is None or release is None or found.as_of is None:
+            return None
+        if lists.as_of <= found.as_of or lists.versions.is_partial or not self._is_confirmable(row):
+            return None
+        try:
+            entry, listed = await self._files.read_package(row), lists.package(name)
+        except HubError:
+            return None
+        # The lists show which releases have an advisory, but not a further one for the same release.
+        flagged = {each.version for each in entry.releases if each.advisory_indexes}
+        if listed is None or release.version in flagged or flagged != listed.with_advisories:
+            return None
+        agreement = list_agreement.compare(
+            replace(entry, advisories=()),
+            listed,
+            row.fetched_at,
+            is_hexpm=self._files.trust.has_hexpm_key,
+        )
+        return lists.as_of if agreement.confirms(found.as_of) else None
+
+    def _is_confirmable(self, row: CachedFile) -> bool:
+        """Whether the lists may stand in for the revalidation of this cached entry."""
+        # An offline hub reports the age of its entries, and has no revalidation that could fail.
+        return not self._names.hosted_copies.is_offline and row.rejected_at is None
 
     def signature_failure(self, status: ReleaseStatus) -> str | None:
         """Describe the signature failure that prevents the check of a release, if there is one."""
@@ -255,7 +292,7 @@ class ReleaseStatuses:
         """Let the next lookup request the lists again."""
         self._update_failed_at = None
 
-    async def _lookup_withheld(self, name: str, version: str) -> ReleaseStatus:
+    async def _lookup_withheld(self, name: str, version: str, since: datetime) -> ReleaseStatus:
         """Use only the cache and the name list, so that the name is not sent.
 
         A name that the upstream lacks has the status of any unknown one, or callers could probe for
@@ -265,14 +302,14 @@ class ReleaseStatuses:
         if found.state is State.REMOVED:
             return found
         if found.known.entry is None:
-            if (absent_at := await self._confirm_absence(name)) is not None:
+            if (absent_at := await self._confirm_absence(name, since)) is not None:
                 return ReleaseStatus(State.ABSENT, found.known, absent_at)
             if name not in (await self._names.cached_names() or ()):
                 return found
         return replace(found, state=State.WITHHELD)
 
     async def _current_entry(
-        self, name: str, version: str, checksum: str | None
+        self, name: str, version: str, checksum: str | None, since: datetime
     ) -> tuple[CacheResult, KnownPackage]:
         copy, known = await self.package(name)
         release = known.releases.get(version)
@@ -280,7 +317,7 @@ class ReleaseStatuses:
         contradicts = release is None or bool(checksum and listed and listed.hex() != checksum)
         # Downloads may use an expired entry while it is refreshed. A gate would miss advisories.
         if contradicts or copy.state == "stale":
-            return await self.package(name, newer_than=self._cache.now() - REFRESH_AFTER)
+            return await self.package(name, newer_than=since)
         return copy, known
 
     async def _update_lists(self) -> None:
@@ -296,12 +333,13 @@ class ReleaseStatuses:
             self._update_failed_at = self._cache.now()
 
     async def _compare_with_list(
-        self, name: str, version: str
+        self, name: str, version: str, since: datetime
     ) -> tuple[CacheResult, KnownPackage, datetime | None]:
         """Read a package that lacks a release again. The time is set if that can prove absence."""
         is_complete = is_listless = False
         try:
-            is_complete = not (await self._files.lists(REFRESH_AFTER)).versions.is_partial
+            lists = await self._files.lists(self._cache.now() - since)
+            is_complete = not lists.versions.is_partial
         except (NotFound, BadUpstreamResponse):
             if self._upstream.name == PUBLIC:
                 is_listless = await self._needs_no_lists()
@@ -331,13 +369,13 @@ class ReleaseStatuses:
             return isinstance(error, NotFound) and not isinstance(error, AccessDenied)
         return False
 
-    async def _confirm_absence(self, name: str) -> datetime | None:
+    async def _confirm_absence(self, name: str, since: datetime) -> datetime | None:
         """Return when the upstream confirmed that it has no such package, or None.
 
         A 403 or 404 for the package is no evidence: web filters and object stores send them too.
         """
         try:
-            copy, names = await self._files.entries("names", self._cache.now() - REFRESH_AFTER)
+            copy, names = await self._files.entries("names", since)
             if copy.state != "stale":
                 return (
                     self._cache.freshness.validated_at(copy.row)

@@ -79,7 +79,7 @@ class RegistryFacts:
     not_checked: str | None = None
     stale: bool = False
     as_of: datetime | None = None
-    """When the upstream last confirmed a stale entry."""
+    """When the upstream last confirmed a stale entry, directly or through agreeing lists."""
     is_offline: bool = False
     """Whether the node is configured as offline, so that its entries are old by design."""
     removed: bool = False
@@ -122,6 +122,7 @@ class LockCheck:
         self._store = store
         self._rules = rules
         self._upstreams = upstreams
+        self._started_at = rules.now()
         self._cached: dict[LockedRelease, RegistryFacts] = {}
         self._upgrades: dict[tuple[PackageKey, frozenset[str]], lock_findings.Upgrades] = {}
 
@@ -385,7 +386,8 @@ class LockCheck:
         async def load(pending: Iterator[LockedRelease]) -> None:
             for each in pending:
                 with suppress(HubError, TimeoutError):
-                    found[each] = self._remember(each, await _from_upstream(mirror, each))
+                    facts = await _from_upstream(mirror, each, self._started_at)
+                    found[each] = self._remember(each, facts)
                 await asyncio.sleep(0)
 
         # Cached entries first, so that a hanging upstream cannot use up their time.
@@ -444,8 +446,8 @@ class LockCheck:
         return RegistryFacts(not_checked=NO_UPSTREAM, verdict=verdict) if public is None else None
 
 
-async def _from_upstream(mirror: Mirror, locked: LockedRelease) -> RegistryFacts:
-    status = await mirror.releases.lookup(locked.name, locked.version, locked.checksum)
+async def _from_upstream(mirror: Mirror, locked: LockedRelease, since: datetime) -> RegistryFacts:
+    status = await mirror.releases.lookup(locked.name, locked.version, locked.checksum, since)
     return await _from_status(mirror, locked, status, download=status.state is not State.WITHHELD)
 
 

@@ -136,3 +136,43 @@ async def test_an_offline_copy_is_reported_if_one_file_predates_it(world, older,
     mara = Person(node.hub, "mara", mara.authorization)
     lock = mix_lock({"acme/oak": "1.1.0"})
     assert (await mara.post("/api/check?fail=high", data=lock)).status == status
+
+
+@pytest.mark.parametrize(
+    ("advisory", "change", "expected"),
+    [
+        (None, None, None),
+        ("0.9.0", None, None),
+        ("1.0.0", None, "unconfirmed"),  # the lists would not show a further advisory
+        (None, "release", "unconfirmed"),
+        (None, "advisory", "upstream_unavailable"),
+        (None, "outage", "unconfirmed"),
+    ],
+)
+async def test_agreeing_lists_confirm_an_entry_that_cannot_be_revalidated(
+    world, advisory, change, expected
+):
+    upstream = world.upstream
+    upstream.publish("oak", "0.9.0")
+    upstream.publish("ash", "1.0.0")
+    if advisory:
+        upstream.set_advisories("oak", advisory, Severity.LOW)
+    await world.advance(days=2)
+    node = await world.start("hub")
+
+    async def check():
+        return (await node.hub.nobody.post("/api/check?fail=high", data=LOCK)).value
+
+    await check()
+    await world.advance(days=10)
+    if change == "release":
+        upstream.publish("oak", "1.1.0")
+    elif change == "advisory":
+        upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
+    assert await gate(node.hub.nobody, "ash", "1.0.0") == {"passed"}  # updates the lists
+    await world.advance(seconds=25 * 3600 if change == "outage" else 30)
+    upstream.statuses |= dict.fromkeys(("/packages/oak", "/names", "/versions"), 503)
+    before, report = upstream.requests["/packages/oak"], await check()
+    assert [each["reason"] for each in report["not_checked"]] == ([expected] if expected else [])
+    assert (report["outcome"] == "passed") == (expected is None)
+    assert upstream.requests["/packages/oak"] > before

@@ -1,6 +1,7 @@
 """A name that the upstream's complete list lacks is not sent to it."""
 
 import asyncio
+from urllib.parse import quote
 
 import pytest
 
@@ -44,3 +45,25 @@ async def test_a_new_upstream_package_installs_once_it_is_listed(world):
 async def test_a_package_installs_without_the_list(world):
     world.upstream.statuses["/names"] = 404
     assert (await (await world.start("hub")).hub.nobody.get("/packages/oak")).status == 200
+
+
+@pytest.mark.parametrize(
+    ("text", "is_sent"),
+    [
+        ("falcon_ledger", False),
+        ("Falcon_*", False),
+        ("name:falcon_ledger", False),
+        ("oak depends:hexpm:falcon_ledger", False),
+        ("oa", True),
+        ("name:hexpm/oak", True),
+        ("depends:oak", True),
+        ("description:ledger", True),
+        ("json parser", True),
+    ],
+)
+async def test_a_search_for_a_name_that_no_listed_package_contains_is_withheld(
+    world, text, is_sent
+):
+    nobody = (await world.start("hub")).hub.nobody
+    assert (await nobody.get(f"/api/packages?search={quote(text)}")).status == 200
+    assert any(path.startswith("/api/packages") for path in world.upstream.requests) == is_sent
