@@ -21,6 +21,7 @@ _OTHER_TOOLS = {
     "org": ("tenant", "team", "owner", "namespace", "scope"),
     "repository": ("repo",),
     "package": ("pkg", "name"),
+    "ref": ("branch", "branchname", "gitbranch", "tag", "tagname", "gittag", "rev", "revision"),
     "fail": ("severity", "severitythreshold", "minseverity", "threshold", "auditlevel"),
 }
 """What other tools call these parameters, in normalized form."""

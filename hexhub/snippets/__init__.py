@@ -21,6 +21,7 @@ from hexhub.snippets import (
     recipes,
     setups,
 )
+from hexhub.snippets.lock_check import lock_check
 from hexhub.snippets.setup_script import profile_name
 from hexhub.snippets.target import KEY_PLACEHOLDER, Secret, Target, Vendor
 
@@ -108,7 +109,7 @@ CATALOG = {
     "gitlab-publish": Snippet(ci_workflows.gitlab_publish, ".gitlab-ci.yml"),
     "gitlab-trusted": Snippet(ci_workflows.gitlab_trusted, ".gitlab-ci.yml"),
     "token-exchange": Snippet(ci_workflows.token_exchange),
-    "lock-check": Snippet(commands.lock_check),
+    "lock-check": Snippet(lock_check),
     "api-search": Snippet(commands.api_search),
     "api-user": Snippet(commands.api_user),
     "renovate": Snippet(dependency_bots.renovate, "renovate.json"),

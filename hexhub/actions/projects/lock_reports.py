@@ -250,7 +250,8 @@ def _explain_gap(report: LockReport, reason: str, unchecked: str) -> str:
     if reason == NO_ACCESS:
         names = {each.release.repository for each in report.releases if each.not_checked == reason}
         return (
-            f"may be private and {unchecked}. Use an API key that can read them, or list "
+            f"may be private and {unchecked}. Use an API key that can read them all, which for "
+            "several organizations is a personal key. Or list "
             "repositories outside this hub in third_party "
             f"(--third-party {','.join(sorted(names)[:SUMMARY_MAX])})."
         )

@@ -14,7 +14,7 @@ from hexhub.actions.projects.lock_reports import LockReport
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import viewers
 from hexhub.domain.accounts.viewers import Viewer
-from hexhub.domain.projects import projects
+from hexhub.domain.projects import projects, refs
 from hexhub.formats.packages.version import Requirement
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, DayFindings, Organization, ProjectFindings, ProjectLock
@@ -38,6 +38,7 @@ def serialize_branch(hub: Hub, lock: ProjectLock) -> dict[str, Any]:
         "organization": lock.organization,
         "project": lock.project,
         "ref": lock.ref,
+        "ref_type": refs.type_of(lock),
         "uploaded_at": lock.uploaded_at,
         "changed_at": lock.changed_at,
         "html_url": f"{hub.url}{page_path(lock)}",
@@ -172,12 +173,12 @@ async def serialize_details(
     latest = await latest_versions.find(hub, viewer, in_scope, (each[:2] for each in locked))
     with hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
-        refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
+        names = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
     return (
         serialize_branch(hub, lock)
         | await lock_reports.as_json(report)
         | {
-            "refs": refs,
+            "refs": names,
             "ready_for_outage": not missing,
             "missing": await time_slices.gather(map(asdict, missing)),
             "dependencies": await time_slices.gather(

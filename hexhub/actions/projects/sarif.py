@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 from urllib.parse import quote
 
@@ -30,10 +31,12 @@ TITLES = {
 """These SARIF rules are shared between packages, so a title must not describe any one of them."""
 
 
-def render(report: LockReport, path: str, hub_url: str) -> bytes:
+def render(
+    report: LockReport, path: str, hub_url: str, more_notes: Sequence[tuple[str, str]] = ()
+) -> bytes:
     """Encode a lock file report as SARIF 2.1.0 JSON.
 
-    `path` is the lock file's path in its source repository.
+    `path` is the lock file's path in its source repository. A note has a level and a text.
     """
     rules: dict[str, dict[str, Any]] = {}
     uri = quote(path)
@@ -54,6 +57,7 @@ def render(report: LockReport, path: str, hub_url: str) -> bytes:
             results.append(result | {"suppressions": [suppression]})
     notes = [("error", lock_reports.incomplete_message(report))] if report.incomplete else []
     notes += [("note", f"Not checked: {each}") for each in report.not_checked()]
+    notes += more_notes
     invocation = {
         "executionSuccessful": not report.incomplete,
         "toolExecutionNotifications": [

@@ -16,7 +16,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.core import events, mail_queue
 from hexhub.domain.core.actors import Actor
-from hexhub.domain.projects import projects
+from hexhub.domain.projects import projects, refs
 from hexhub.domain.projects.lock_findings import (
     LEVELS,
     NO_ACCESS,
@@ -195,7 +195,7 @@ def recipients(
     rows = (view.get(Membership, lock.organization, name) for name in administrators)
     found = [row.username for row in rows if row is not None and row.role == "admin"]
     kind, _, name = lock.uploaded_by.partition(":")
-    is_old_tag = projects.is_tag(lock) and lock.uploaded_at + projects.STALE_AFTER <= now
+    is_old_tag = refs.is_tag(lock) and lock.uploaded_at + projects.STALE_AFTER <= now
     if (
         kind == "user"
         and not is_old_tag
@@ -241,7 +241,7 @@ def add_to_digests(
         if not lines:
             continue
         row = tx.get(ProjectDigest, username) or ProjectDigest(username=username)
-        waiting = _merge_lines(row.waiting, lines, projects.is_tag(lock))
+        waiting = _merge_lines(row.waiting, lines, refs.is_tag(lock))
         more = row.more + max(0, len(waiting) - LINES_MAX)
         tx.put(msgspec.structs.replace(row, waiting=waiting[:LINES_MAX], more=more))
 

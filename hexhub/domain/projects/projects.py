@@ -20,7 +20,8 @@ from cluster import Record, Transaction, View
 from hexhub.domain.accounts import organizations
 from hexhub.domain.core import audit, validation
 from hexhub.domain.core.audit import Origin
-from hexhub.errors import Invalid, Malformed, NotFound
+from hexhub.domain.projects import refs
+from hexhub.errors import Invalid, Malformed, NotFound, Unavailable
 from hexhub.formats.dependencies import lockfile
 from hexhub.formats.dependencies.lockfile import ExternalDependency, Lock, LockedRelease
 from hexhub.formats.git import git_names
@@ -39,16 +40,13 @@ from hexhub.schema import (
 PACKAGE_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,127}")
 """Wider than this hub's own rule: hex.pm once allowed capitals."""
 ENTRIES_PER_PACKAGE_MAX = 10
-REF_LENGTH_MAX = 200
 NAME_LENGTH_MAX = 128
 _SHORT = re.compile(
     r"(?<![\w.+-])(?P<operator>~>|[<>=!]=?|)\s*+(?P<version>[0-9]+(?>\.[0-9]+)?+)(?![\w.])"
 )
-_ENDS_IN_VERSION = re.compile(r"(?:[0-9]\.[0-9]++(?:\.[0-9]++[-+][\w.+-]{1,64})?|\bv[0-9]++)\Z")
 STALE_AFTER = timedelta(days=90)
 ABANDONED_AFTER = timedelta(minutes=10)
 """An upload that is still incomplete after this long is abandoned."""
-MAIN = ("main", "master", "trunk")
 PART_SIZE = 256 * 1024
 BATCH_SIZE = 384 * 1024
 """Leaves room for index entries within the transaction limit of 1 MiB."""
@@ -64,24 +62,6 @@ def project_name(given: str) -> str:
     """Validate a project name and return it in lowercase. Raises Invalid."""
     validation.check({"project": validation.project_name(name := given.lower())})
     return name
-
-
-def ref_name(given: str | None) -> str:
-    """Validate a branch or tag name and strip its `refs/` prefix. Raises Invalid."""
-    name = re.sub(r"\Arefs/(heads|tags)/", "", (given or "").strip()) or MAIN[0]
-    if len(name) > REF_LENGTH_MAX or not name.isprintable():
-        raise Invalid({"ref": f"must be at most {REF_LENGTH_MAX} printable characters"})
-    return name
-
-
-def names_tag(ref: str) -> bool:
-    """Whether a ref, as it was given, names a release. Such a ref is uploaded only once."""
-    return ref.startswith("refs/tags/") or ("/" not in ref and bool(_ENDS_IN_VERSION.search(ref)))
-
-
-def is_tag(lock: ProjectLock) -> bool:
-    """Whether this is a release's lock file, which never expires."""
-    return names_tag(lock.ref) if lock.is_tag is None else lock.is_tag
 
 
 def parse_requirement(given: str) -> Requirement:
@@ -106,12 +86,13 @@ def of_organization(view: View, organization: str) -> dict[str, list[ProjectLock
 
 
 def _order(lock: ProjectLock) -> tuple[int, datetime, str]:
-    place = MAIN.index(lock.ref) if lock.ref in MAIN else len(MAIN) + is_tag(lock)
+    order = (*refs.MAIN, "branch", "tag", "merge_request")
+    place = order.index(lock.ref if lock.ref in refs.MAIN else refs.type_of(lock))
     return place, lock.created_at, lock.ref
 
 
 def branches(view: View, organization: str, project: str) -> list[ProjectLock]:
-    """The branches of a project, the main one first: `main`, `master`, `trunk`, else the oldest.
+    """The refs of a project, the main one first: `main`, `master`, `trunk`, else the oldest branch.
 
     Raises NotFound.
     """
@@ -122,12 +103,13 @@ def branches(view: View, organization: str, project: str) -> list[ProjectLock]:
 
 
 def find(view: View, organization: str, project: str, ref: str | None = None) -> ProjectLock:
-    """The lock of a branch, by default the main one. Raises NotFound."""
+    """The lock of a ref, by default the main one. Raises NotFound."""
     locks = branches(view, organization, project)
-    if not ref:
+    if ref is None:
         return locks[0]
+    name, _ = refs.resolve(view, organization, project, ref)
     for lock in locks:
-        if lock.ref == ref:
+        if lock.ref == name:
             return lock
     raise NotFound(f"{organization}/{project} has no lock file for {ref}")
 
@@ -285,7 +267,7 @@ def complete(
 ) -> None:
     """Write the last rows of an upload, and replace the branch's previous lock file.
 
-    Raises NotFound if the organization was deleted.
+    Raises NotFound if the organization was deleted, and Unavailable if the ref's name was taken.
     """
     organization = organizations.find(tx, lock.organization)
     for row in batch:
@@ -295,6 +277,8 @@ def complete(
     ) is not None:
         tx.delete(marker)
     before = tx.get(ProjectLock, lock.organization, lock.project, lock.ref)
+    if refs.has_other_type(before, as_tag=refs.is_tag(lock)):
+        raise Unavailable(f"a branch and a tag {lock.ref} were uploaded at once; retry the request")
     if before is not None:
         tx.put(cleanup_marker(before, now))
     tx.put(lock)
@@ -323,16 +307,14 @@ def remove(
     Raises NotFound.
     """
     locks = branches(tx, organization, project)
-    chosen = [lock for lock in locks if ref is None or lock.ref == ref]
-    if not chosen:
-        raise NotFound(f"{organization}/{project} has no lock file for {ref}")
+    chosen = locks if ref is None else [find(tx, organization, project, ref)]
     for lock in chosen[-REMOVE_MAX:]:
         delete_lock(tx, lock, now)
     has_more = len(chosen) > REMOVE_MAX
     if len(chosen) == len(locks) and not has_more:  # a later project must not inherit them
         for accepted in list(tx.scan(AcceptedAdvisory, organization, project)):
             tx.delete(accepted)
-    _record(tx, origin, "project.remove", chosen[0], ref, now)
+    _record(tx, origin, "project.remove", chosen[0], ref and chosen[0].ref, now)
     return has_more
 
 
@@ -368,7 +350,7 @@ def delete_stale(tx: Transaction, keys: Sequence[tuple[str, str, str]], now: dat
 
 
 def _is_stale(lock: ProjectLock, now: datetime) -> bool:
-    return lock.uploaded_at + STALE_AFTER <= now and not is_tag(lock)
+    return lock.uploaded_at + STALE_AFTER <= now and not refs.is_tag(lock)
 
 
 def stale_branches(view: View, now: datetime) -> list[tuple[str, str, str]]:

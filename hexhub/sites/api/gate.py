@@ -9,13 +9,14 @@ from typing import Any
 
 from aiohttp.web import Response
 
-from hexhub.actions.projects import lock_reports, sarif
+from hexhub.actions.projects import lock_reports, projects_json, sarif
 from hexhub.actions.projects.lock_reports import LockReport
 from hexhub.domain.projects.lock_findings import LEVELS, NO_ACCESS
 from hexhub.errors import BadRequest, Invalid
 from hexhub.http import parameters, responses
 from hexhub.http.call import Call
 from hexhub.sites.shared.projects import projects_locks
+from hexhub.sites.shared.projects.projects_locks import Upload
 
 FORMATS = ("json", "text", "sarif")
 PATH_SIZE_MAX = 500
@@ -60,7 +61,7 @@ def parse_options(call: Call) -> GateOptions:
 
 
 async def respond(
-    call: Call, options: GateOptions, report: LockReport, extra: dict[str, Any] | None = None
+    call: Call, options: GateOptions, report: LockReport, upload: Upload | None = None
 ) -> Response:
     """Return a lock file report as a JSON, text or SARIF response.
 
@@ -79,17 +80,23 @@ async def respond(
         status, message = 503, lock_reports.incomplete_message(report)
     elif options.threshold and outcome == "incomplete" and not options.allow_incomplete:
         status, message = 503, lock_reports.incomplete_message(report)
+    stored: dict[str, Any] = {}
+    notes: list[tuple[str, str]] = []
+    if upload is not None:
+        stored = projects_json.serialize_branch(call.hub, upload.lock)
+        stored["warnings"] = upload.warnings
+        notes = [("note", upload.confirmation), *(("warning", each) for each in upload.warnings)]
     if options.format == "json":
-        value = (extra or {}) | await lock_reports.as_json(report, options.threshold)
+        value = stored | await lock_reports.as_json(report, options.threshold)
         value |= {"status": status, "message": message} if message else {}
         response = await responses.large_resource(call, value, status=status)
     elif options.format == "text":
-        response = Response(
-            status=status, text=await asyncio.to_thread(lock_reports.as_text, report)
-        )
+        text = await asyncio.to_thread(lock_reports.as_text, report)
+        text += "".join(f"\n{level}: {note}\n" for level, note in notes)
+        response = Response(status=status, text=text)
     else:
         path = options.path or report.file
-        body = await asyncio.to_thread(sarif.render, report, path, call.hub.url)
+        body = await asyncio.to_thread(sarif.render, report, path, call.hub.url, notes)
         response = Response(
             status=status, body=body, content_type="application/sarif+json", charset="utf-8"
         )

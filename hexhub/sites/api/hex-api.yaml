@@ -1800,7 +1800,7 @@ paths:
       - $ref: '#/components/parameters/otp'
       - name: ref
         in: query
-        description: A branch or tag. Defaults to the main branch.
+        description: The branch, tag or merge request to delete. Without it, the whole project is deleted.
         schema:
           type: string
       responses:
@@ -1838,7 +1838,7 @@ paths:
       - $ref: '#/components/parameters/otp'
       - name: ref
         in: query
-        description: A branch or tag. Defaults to the main branch.
+        description: A Git ref, such as `refs/heads/main`, `refs/tags/v1.4.0` or `refs/pull/12/merge`. Defaults to `main`, or to the merge request in a CI job's token.
         schema:
           type: string
       - name: third_party
@@ -7781,6 +7781,12 @@ components:
           type: string
         ref:
           type: string
+        ref_type:
+          type: string
+          enum:
+          - branch
+          - tag
+          - merge_request
         uploaded_at:
           type: string
           format: date-time
@@ -7999,6 +8005,12 @@ components:
           type: string
         ref:
           type: string
+        ref_type:
+          type: string
+          enum:
+          - branch
+          - tag
+          - merge_request
         uploaded_at:
           type: string
           format: date-time
@@ -8009,6 +8021,10 @@ components:
           type: string
         sbom_url:
           type: string
+        warnings:
+          type: array
+          items:
+            type: string
         file:
           type: string
         packages:
@@ -8159,6 +8175,12 @@ components:
           type: string
         ref:
           type: string
+        ref_type:
+          type: string
+          enum:
+          - branch
+          - tag
+          - merge_request
         uploaded_at:
           type: string
           format: date-time

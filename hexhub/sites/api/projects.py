@@ -8,9 +8,9 @@ from aiohttp.web import StreamResponse
 
 from hexhub.actions.projects import lock_reports, projects_json
 from hexhub.domain.accounts import permissions
-from hexhub.domain.projects import accepted_advisories, projects
+from hexhub.domain.projects import accepted_advisories, projects, refs
 from hexhub.errors import BadRequest
-from hexhub.http import responses
+from hexhub.http import parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Routes
 from hexhub.schema import ProjectLock
@@ -31,10 +31,17 @@ ACCEPTER = Access("members of the organization who may write", credentials=True,
 
 
 def _project_key(call: Call) -> tuple[str, str, str | None]:
-    """Return the organization, project and branch from the path and query."""
-    ref = call.query.get("ref")
-    project = projects.project_name(call.path["project"])
-    return call.path["organization"], project, projects.ref_name(ref) if ref else None
+    """Return the organization, project and ref from the path and query.
+
+    Raises BadRequest for a mistake that would select the main branch, or delete the whole project.
+    """
+    parameters.reject_near_misses(call, "ref")
+    given = set(call.request.query.getall("ref", ()))
+    if len(given) > 1:
+        raise BadRequest("ref is given with different values. Send it once.")
+    if (ref := next(iter(given), None)) == "":
+        refs.validate(ref)  # only if empty: a malformed ref of an earlier release can be removed
+    return call.path["organization"], projects.project_name(call.path["project"]), ref
 
 
 def _require(call: Call, role: str = "read") -> None:
@@ -99,18 +106,10 @@ async def put_lock(call: Call) -> StreamResponse:
     """Store the lock file in the body and return its findings."""
     _require(call, "write")
     options = gate.parse_options(call)
-    organization, project, _ = _project_key(call)
+    key = _project_key(call)
     data = await projects_locks.receive(call)
-    lock, report = await projects_locks.upload(
-        call,
-        data,
-        options.path,
-        organization,
-        project,
-        call.query.get("ref", ""),
-        options.third_party,
-    )
-    return await gate.respond(call, options, report, projects_json.serialize_branch(call.hub, lock))
+    upload = await projects_locks.upload(call, data, options.path, *key, options.third_party)
+    return await gate.respond(call, options, upload.report, upload)
 
 
 @routes.get(LOCK, allow=access.PROJECT_READER)

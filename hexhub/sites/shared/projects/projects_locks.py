@@ -8,11 +8,12 @@ import secrets
 from collections.abc import Callable, Container, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache
 from operator import attrgetter
 from pathlib import PurePath
 
+import msgspec
 from aiohttp.web import Response
 
 from cluster import View
@@ -21,7 +22,7 @@ from hexhub.actions.projects.lock_reports import LockReport
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import permissions, viewers
 from hexhub.domain.accounts.viewers import Viewer
-from hexhub.domain.projects import lock_repositories, project_alerts, projects
+from hexhub.domain.projects import lock_repositories, project_alerts, projects, refs
 from hexhub.domain.projects.lock_findings import (
     NO_ACCESS,
     NO_UPSTREAM,
@@ -235,24 +236,49 @@ def repository_scope(hub: Hub, viewer: Viewer) -> Callable[[str], bool]:
     return in_scope
 
 
+@dataclass(frozen=True, slots=True)
+class Upload:
+    """A stored lock file and its check. `replaced_file` is the kind of the ref's previous file."""
+
+    lock: ProjectLock
+    report: LockReport
+    replaced_file: str | None
+
+    @property
+    def confirmation(self) -> str:
+        """The sentence that names the stored ref."""
+        lock = self.lock
+        return f"Stored {lock.file} for the {refs.describe(lock)} of {lock.organization}/{lock.project}."
+
+    @property
+    def warnings(self) -> list[str]:
+        """Report a change of the file's kind, as when two applications share a project."""
+        if self.replaced_file in (None, self.lock.file):
+            return []
+        advice = "If they belong to different applications, upload each to its own project."
+        return [f"This {self.lock.file} replaced a {self.replaced_file}. {advice}"]
+
+
 async def upload(
     call: Call,
     data: bytes,
     path: str,
     organization: str,
     project: str,
-    given_ref: str,
+    given_ref: str | None,
     third_party: frozenset[str] | None = None,
-) -> tuple[ProjectLock, LockReport]:
-    """Check a lock file and store it for a branch or tag, whatever the outcome."""
-    ref = projects.ref_name(given_ref)
+) -> Upload:
+    """Check a lock file and store it for a ref, whatever the outcome. Raises BadParameter."""
+    if given_ref is None:
+        given_ref = refs.default_for(call.actor)
+    refs.validate(given_ref)
     report = await check(call, data, path, organization, project, third_party)
     releases = [each.release for each in report.releases]
     data = await asyncio.to_thread(projects_git.strip_credentials, data)
     hub, checksum = call.hub, hashlib.sha256(data).digest()
     with hub.store.view() as view:
+        ref, is_tag = refs.resolve(view, organization, project, given_ref)
         before = view.get(ProjectLock, organization, project, ref)
-    is_tag = projects.names_tag(given_ref.strip()) or bool(before and before.is_tag)
     known = None
     if before is not None:
         with suppress(Unavailable):  # another build sent one at the same moment
@@ -278,7 +304,7 @@ async def upload(
         and (before.sees, before.unreadable) == (sees, unreadable)
         and not moved
     ):
-        stored = before
+        stored = msgspec.structs.replace(before, is_tag=is_tag)
         await hub.store.transact(projects.touch_lock, before, call.origin.by, is_tag, call.now)
     else:
         stored = ProjectLock(
@@ -314,7 +340,7 @@ async def upload(
             while await hub.store.transact(projects.delete_leftover, left):
                 pass
     await _record_findings(call, stored, report, known or ())
-    return stored, report
+    return Upload(stored, report, before.file if before else None)
 
 
 async def _record_findings(

@@ -80,4 +80,4 @@ def _find_lock(call: Call, lists: VisibleLists) -> ProjectLock:
         raise NotFound from None
     with call.hub.store.view() as view:
         permissions.require_access(view, call.actor, organization)
-        return projects.find(view, organization, project, call.query.get("ref"))
+        return projects.find(view, organization, project, call.query.get("ref") or None)

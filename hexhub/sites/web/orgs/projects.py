@@ -10,9 +10,9 @@ from hexhub.actions.catalog import typed_packages
 from hexhub.actions.projects import latest_versions, lock_reports, projects_json
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog.typed_packages import Intent
-from hexhub.domain.projects import accepted_advisories, projects
+from hexhub.domain.projects import accepted_advisories, projects, refs
 from hexhub.domain.projects.lock_findings import CheckedRelease
-from hexhub.errors import BadRequest, Errors, Invalid, NotFound, TooLarge
+from hexhub.errors import BadParameter, BadRequest, Errors, Invalid, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ProjectFindings, ProjectLock
@@ -33,7 +33,6 @@ PATH = "/orgs/{name}/projects"
 ONE = PATH + "/{project}"
 FINDINGS_SHOWN_MAX = 500
 CONFIRMATIONS = {
-    "upload": "The lock file was uploaded.",
     "accept": "The advisory was accepted.",
     "revoke": "The acceptance was revoked.",
 }
@@ -80,16 +79,18 @@ async def upload(call: Call) -> StreamResponse:
         return pages.redirect(f"/orgs/{name}/projects", message=CONFIRMATIONS["revoke"])
     data = call.body.get("lock")
     try:
-        project, ref = projects.project_name(form_text(call, "project")), form_text(call, "ref")
+        project = projects.project_name(form_text(call, "project"))
+        ref = form_text(call, "ref") if "ref" in call.body else None
         if not isinstance(data, bytes) or not data.strip():
             raise BadRequest("choose a mix.lock, rebar.lock or manifest.toml that is not empty")
         outside = projects_locks.parse_third_party(form_text(call, "third_party")) or None
-        lock, _ = await projects_locks.upload(call, data, "", name, project, ref, outside)
-    except Invalid as error:
-        return await _index(call, [name], name, error.errors)
+        stored = await projects_locks.upload(call, data, "", name, project, ref, outside)
+    except (Invalid, BadParameter) as error:
+        return await _index(call, [name], name, dict(error.errors))
     except (BadRequest, TooLarge) as error:
         return await _index(call, [name], name, {"lock": str(error)})
-    return pages.redirect(projects_json.page_path(lock), message=CONFIRMATIONS["upload"])
+    message = " ".join((stored.confirmation, *stored.warnings))
+    return pages.redirect(projects_json.page_path(stored.lock), message=message)
 
 
 def _form_values(call: Call, name: str, project: str | None = None) -> dict[str, Any]:
@@ -181,7 +182,7 @@ async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Respon
     in_scope = projects_locks.repository_scope(call.hub, call.viewer)
     with call.hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
-        refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
+        locks = projects.branches(view, lock.organization, lock.project)
     dependencies, pager = paginate(
         call, [*report.releases, *report.external], projects_json.page_path(lock)
     )
@@ -206,7 +207,7 @@ async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Respon
             if one.kind == "advisory"
         },
         lock=lock,
-        refs=refs,
+        refs={each.ref: refs.type_of(each).replace("_", " ") for each in locks},
         report=report,
         reports=lock_reports,
         chart=chart.findings(projects_json.visible_days(lock, row, in_scope)),
@@ -231,7 +232,7 @@ async def lock_file(call: Call) -> StreamResponse:
 
 @routes.post(ONE, allow=SIGNED_IN)
 async def change(call: Call) -> StreamResponse:
-    """Accept an advisory, revoke an acceptance, or remove the project."""
+    """Accept an advisory, revoke an acceptance, or remove a ref or the project."""
     name, act = _organization(call, "write"), form_text(call, "act")
     lock, store = _lock(call), call.hub.store
     if act == "remove":
@@ -240,6 +241,12 @@ async def change(call: Call) -> StreamResponse:
         ):
             pass
         return pages.redirect(f"/orgs/{name}/projects", message="Project removed.")
+    if act == "remove-ref" and form_text(call, "ref"):
+        await store.transact(projects.remove, call.origin, name, lock.project, lock.ref, call.now)
+        with store.view() as view:
+            remains = any(view.scan(ProjectLock, name, lock.project))
+        page = f"/orgs/{name}/projects" + (f"/{lock.project}" if remains else "")
+        return pages.redirect(page, message=f"Removed the {refs.describe(lock)}.")
     if act == "revoke":
         await _revoke(call)
     elif act == "accept":

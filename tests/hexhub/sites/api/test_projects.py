@@ -59,7 +59,7 @@ async def test_a_pages_ci_command_fails_for_a_high_finding(
     await browser.sign_in("olaf", "a good password")
     text = html.unescape((await browser.get(page)).text)
     (url,) = set(re.findall(r'/api/orgs/acme/projects/my_app/lock[^"]*', text))
-    assert (await mara.put(url, data=AFFECTED)).status == 422
+    assert (await mara.put(url.replace("$ref", "main"), data=AFFECTED)).status == 422
 
 
 async def test_the_fail_parameter_returns_422_at_its_severity(hub: TestHub, mara: Person) -> None:

@@ -98,9 +98,16 @@ async def test_an_upload_creates_a_project_and_lists_its_dependencies(browser):
     invalid = await upload(browser, b"no lock file")
     assert invalid.status == 422
     assert b"not a complete mix.lock" in invalid.body
+    empty = await upload(browser, lock, ref=" ")
+    assert (empty.status, b"is empty" in empty.body.lower()) == (422, True)
     uploaded = await upload(browser, lock.decode().encode("utf-16"))
     page = (await browser.get(uploaded.headers["Location"])).text
-    for text in ("The lock file was uploaded", "/packages/acorn/1.2.0", "&lt;fork&gt;", "SBOM"):
+    for text in (
+        "Stored mix.lock for the branch main",
+        "/packages/acorn/1.2.0",
+        "&lt;fork&gt;",
+        "SBOM",
+    ):
         assert text in page
 
 
