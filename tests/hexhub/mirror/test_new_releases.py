@@ -1,5 +1,7 @@
 """The gate and `mirror add` call a release absent only after a revalidation."""
 
+from datetime import timedelta
+
 import pytest
 
 from tests.hexhub.mirror.release_checks import gate, open_world
@@ -25,7 +27,7 @@ async def node(world):
 @pytest.mark.parametrize("name", ["oak", "debut"])
 @pytest.mark.parametrize("caller", ["gate", "add", "lock"])
 async def test_a_release_of_the_last_second_is_found(world, node, tmp_path, name, caller):
-    world.upstream.publish(name, "1.1.0")
+    world.upstream.publish(name, "1.1.0", age=timedelta())
     if caller == "gate":
         assert await gate(node.hub.nobody, name, "1.1.0") == {"passed"}
         return

@@ -105,9 +105,12 @@ async def test_a_built_response_retains_the_stored_fields(world, node, fail, has
     assert (await request(node, "/api/packages/elm")).value == theirs
     world.upstream.publish("elm", "1.1.0")
     await world.advance(minutes=5)
-    await request(node, "/repo/tarballs/elm-1.1.0.tar" if has_tarball else "/repo/packages/elm")
-    await request(node, "/repo/tarballs/elm-1.0.0.tar" if has_tarball else "/repo/packages/elm")
+    tarballs = ["tarballs/elm-1.1.0.tar", "tarballs/elm-1.0.0.tar"]
+    for path in tarballs:
+        await request(node, f"/repo/{path}")
     await world.advance(days=2)
+    for path in () if has_tarball else tarballs:
+        mirror_of(node).cache.evict(path)
     fail()
     value = (await node.hub.nobody.get("/api/packages/elm")).value
     assert (versions(value), value["retirements"]) == (["1.1.0", "1.0.0"], {})

@@ -44,7 +44,7 @@ async def mara(node):
 
 
 def blocks(page):
-    found = re.findall("(?s)<pre.*?</pre>", page.response.body.decode())
+    found = re.findall("(?s)<pre.*?</pre>", page.text)
     assert found
     return [html.unescape(re.sub("<[^>]+>", "", each)) for each in found]
 

@@ -69,7 +69,7 @@ async def stored(mara):
 async def test_the_offered_command_changes_main_only_on_main(hub, mara, tmp_path, page):
     programs.require("curl")
     programs.require("jq")
-    text = (await (await sign_in(hub, mara)).get(page)).response.body.decode()
+    text = (await (await sign_in(hub, mara)).get(page)).text
     blocks = [
         html.unescape(re.sub("<[^>]+>", "", each)) for each in re.findall("(?s)<pre.*?</pre>", text)
     ]
@@ -198,12 +198,12 @@ async def test_the_page_marks_tags_and_removes_any_ref(hub, mara):
     )
 
     async def remove(browser, ref):
-        forms = (await writer.get(f"{page}?ref={ref}")).forms
+        forms = (await writer.get(f"{page}?ref={ref}")).forms()
         (fields,) = [each.fields for each in forms if each.fields.get("act") == "remove-ref"]
-        csrf = (await browser.get(page)).forms[0].fields["csrf"]
-        await browser.post(page, fields | {"csrf": csrf})
+        csrf = (await browser.get(page)).form("/logout").fields["csrf"]
+        return (await browser.post(page, fields | {"csrf": csrf})).status
 
-    await remove(await sign_in(hub, mara, "read"), "main")
+    assert await remove(await sign_in(hub, mara, "read"), "main") in (403, 404)
     assert await stored(mara) == ["main", "develop", "stable", "refs/pull/1/merge"]
     await remove(writer, "main")
     (listed,) = (await mara.get(PROJECTS)).value
