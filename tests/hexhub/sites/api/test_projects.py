@@ -214,3 +214,14 @@ async def test_lock_files_are_accepted_up_to_4_mb(hub: TestHub, mara: Person) ->
     too_large = await mara.put(LOCK, data=lock * 3)
     assert too_large.status == 413
     assert too_large.value["message"] == "a lock file has at most 4 MB"
+
+
+async def test_a_personal_key_uploads_the_packages_of_two_organizations(hub, mara):
+    await hub.organization("zen", mara)
+    await mara.publish(tarball("calm", "1.0.0", {"a": b"a"}), repository="zen")
+    lock = mix_lock({"acme/core": "3.0.0", "zen/calm": "1.0.0"})
+    shared = await hub.key("acme", "project:acme/shop", organization=True)
+    refused = await shared.put(f"{LOCK}?fail=high", data=lock)
+    assert (refused.status, "personal key" in refused.value["message"]) == (403, True)
+    personal = await hub.key("mara", "project:acme/shop", "repositories")
+    assert (await personal.put(f"{LOCK}?fail=high", data=lock)).status == 200
