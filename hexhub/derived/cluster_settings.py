@@ -15,12 +15,13 @@ import structlog
 
 from cluster import Change, ClusterError, Member, Node
 from hexhub.clock import Clock
-from hexhub.domain.operations import member_settings, setting_differences
+from hexhub.domain.core.settings import RETAINED_ACCESS
+from hexhub.domain.operations import member_settings, retained_access, setting_differences
 from hexhub.domain.operations.member_settings import EffectiveValue, Published
 from hexhub.formats.configuration.strictness import REQUIRED_GROUP
 from hexhub.health import membership
 from hexhub.runtime.task_runner import Task
-from hexhub.schema import MemberSettings, empty_node
+from hexhub.schema import MemberSettings, Setting, empty_node
 
 INTERVAL_S = 1.0
 """Bounds the delay after a membership change or a migration. A changed row applies immediately."""
@@ -48,7 +49,7 @@ class ClusterSettings:
         self._apply: Callable[[Mapping[str, EffectiveValue]], None] = lambda inherited: None
         self._files_read_at: float | None = None
         self._publishing = asyncio.Lock()
-        self._stored = self._read_rows()
+        self._stored, self._retained = self._read_rows()
         self._followed: Published | None = None
         self.inherited: dict[str, EffectiveValue] = {}
         """The values that this node currently takes from the voters."""
@@ -83,6 +84,7 @@ class ClusterSettings:
         return Published(
             rows=rows | {self.member: self._local.row},
             voters=frozenset(name for name, each in members.items() if not each.replica),
+            retained=self._retained,
         )
 
     def differences(self) -> list[setting_differences.Difference]:
@@ -153,8 +155,19 @@ class ClusterSettings:
             departed = self._stored.keys() - self.members().keys() if node.leading else set()
             row = self._local.row
             is_due = departed or self._stored.get(self.member) != row
-            if is_due and node.clustered and membership.is_member(node) and node.status().quorum:
+            if not (membership.is_member(node) and node.status().quorum):
+                return
+            if is_due and node.clustered:
                 await node.store.transact(member_settings.publish, row, departed)
+            await self._update_retained(row)
+
+    async def _update_retained(self, row: MemberSettings) -> None:
+        published = self.published()
+        if self.member not in published.voters:
+            return
+        if retained_access.derive(self._retained, row, published.voter_rows) != self._retained:
+            others = published.voters - {self.member}
+            await self._node.store.transact(retained_access.update, row, others)
 
     def _are_files_due(self) -> bool:
         if self._files_read_at is None:
@@ -162,15 +175,18 @@ class ClusterSettings:
         has_peers = len(self._node.members()) > 1
         return has_peers and self._clock.monotonic() >= self._files_read_at + FILES_INTERVAL_S
 
-    def _read_rows(self) -> dict[str, MemberSettings]:
+    def _read_rows(self) -> tuple[dict[str, MemberSettings], retained_access.Retained]:
         with self._node.store.view() as view:
-            return member_settings.read_rows(view)
+            return member_settings.read_rows(view), retained_access.read(view)
 
     def _on_change(self, change: Change) -> None:
         if self._node.closed:
             return
-        if change.keys is None or any(record is MemberSettings for record, _ in change.keys):
-            self._stored = self._read_rows()
+        if change.keys is None or any(
+            record is MemberSettings or (record, key) == (Setting, (RETAINED_ACCESS,))
+            for record, key in change.keys
+        ):
+            self._stored, self._retained = self._read_rows()
             self._follow_voters()
 
     def _follow_voters(self) -> None:

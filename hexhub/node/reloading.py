@@ -102,12 +102,13 @@ class SettingsReloader:
 
 
 def _has_changed(name: str, old: Config, new: Config, hub: Hub | None) -> bool:
-    """In a cluster, setting a default explicitly also counts, because it ends inheritance."""
+    """Setting a default explicitly also counts if that can end inheritance."""
     has_peers = hub is not None and len(hub.node.members()) > 1
     if getattr(new, name) != getattr(old, name):
         return not (has_peers and name in list_changes.affected_settings(old, new))
     is_set_or_unset = (old.sources[name] == DEFAULT) != (new.sources[name] == DEFAULT)
-    return has_peers and is_set_or_unset and declared()[name].variable_name(name) in INHERITED
+    may_inherit = has_peers or (hub is not None and bool(hub.settings.inherited))
+    return may_inherit and is_set_or_unset and declared()[name].variable_name(name) in INHERITED
 
 
 def _log_result(reloaded: ReloadResult) -> None:

@@ -65,6 +65,8 @@ class LocalValue(Value, kw_only=True):
 
     text: str
     explicit: bool = False
+    implied: bool = False
+    """Whether an explicit value only follows from another setting, as for a closed upstream."""
     deliberate: bool = False
     """Whether the member lists the setting in HEXHUB_LOCAL_SETTINGS."""
     voters_only: bool = False

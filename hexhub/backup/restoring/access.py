@@ -1,6 +1,6 @@
 """Compares the access settings that a backup records with those of the node that restores it.
 
-Backups do not contain the settings, so a restore on a new machine could silently open a hub.
+A restore on a new machine has no settings file. `domain/operations/retained_access.py` stores them.
 """
 
 from __future__ import annotations

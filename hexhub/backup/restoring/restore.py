@@ -35,6 +35,7 @@ from hexhub.backup.archive import read
 from hexhub.backup.restored_objects import StoreObject, store_object
 from hexhub.backup.restoring import restored_fill
 from hexhub.clock import utc_now
+from hexhub.domain.operations import retained_access
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.backends import backend_of
@@ -219,6 +220,8 @@ async def _verify_and_rekey(
             checked = checked.classify(view)
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
+        if checked.header.access is not None:
+            await node.store.transact(retained_access.store_from_backup, checked.header.access)
         await restored_fill.discard(node.store, utc_now())
         return node.status().cluster, checked
     finally:

@@ -99,7 +99,7 @@ def _find_loosened(options: Options, voters: list[str]) -> list[dict[str, object
     """List the settings that lapse with the other voters. A failure does not undo the recovery."""
     from cluster import ClusterError, NodeSettings
     from cluster.offline import view_on_disk
-    from hexhub.domain.operations import member_settings
+    from hexhub.domain.operations import member_settings, retained_access
     from hexhub.node.wiring.local_settings import LocalSettings
     from hexhub.schema import schema
 
@@ -113,6 +113,7 @@ def _find_loosened(options: Options, voters: list[str]) -> list[dict[str, object
             before = member_settings.Published(
                 rows=member_settings.read_rows(view) | {me: own},
                 voters=frozenset(voters),
+                retained=retained_access.read(view),
             )
     except (ClusterError, OSError) as error:
         warn(f"the inherited settings were not checked: {error}. Review `hexhub config show`")

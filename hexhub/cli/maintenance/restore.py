@@ -22,7 +22,7 @@ from hexhub.cli.common.local_node import LocalNode, warn
 from hexhub.cli.diagnostics.checks_local import DISK_BAD
 from hexhub.config import DEFAULT, SETTINGS_FILE, Config, declared, service_paths
 from hexhub.errors import HubError, Unavailable
-from hexhub.formats.configuration.strictness import BACKUP_KEEP
+from hexhub.formats.configuration.strictness import ANONYMOUS_READ, BACKUP_KEEP
 from hexhub.formats.text import byte_counts
 from hexhub.runtime.local.mounts import mount_point
 from hexhub.storage.backends import Layers, adapt, backend_of, layers_of
@@ -300,6 +300,10 @@ def warn_about_access(node: LocalNode, header: Header) -> list[str]:
     if config.backup_dir is not None:
         now[BACKUP_KEEP] = str(config.backup_keep)
     names = access.find_more_open(header.access, now)
+    if ANONYMOUS_READ in names and config.sources["anonymous_read"] == DEFAULT:
+        names.remove(ANONYMOUS_READ)
+        retained = f"{ANONYMOUS_READ} remains {header.access[ANONYMOUS_READ]}, as at backup time"
+        click.echo(f"note: {retained}, until you set it", err=True)
     for name in names:
         effect = "retains fewer backups" if name == BACKUP_KEEP else "allows more"
         warn(

@@ -19,6 +19,8 @@ TRANSPARENT_USE = "transparent_use"
 """The last day on which mix fetched each upstream's own registry."""
 FILL_STOP = "fill_stop"
 """Why the member that fills the complete mirror has stopped."""
+RETAINED_ACCESS = "retained_access"
+"""Access settings that outlast their source (domain/operations/retained_access.py)."""
 
 
 def get(view: View, name: str) -> bytes | None:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from cluster import Transaction, View
+from hexhub.domain.operations.retained_access import Retained
 from hexhub.formats.configuration.strictness import (
+    ANONYMOUS_READ,
     BACKUP_KEEP,
     INHERITED,
     allows_more,
@@ -17,7 +19,7 @@ from hexhub.schema import MemberSettings
 
 @dataclass(frozen=True, slots=True)
 class EffectiveValue:
-    """The value that a member applies, and the voters from which it inherits that value."""
+    """The value that a member applies, and the voters or the retained source that it comes from."""
 
     text: str
     inherited_from: tuple[str, ...] = ()
@@ -31,6 +33,7 @@ class Published:
 
     rows: Mapping[str, MemberSettings]
     voters: frozenset[str]
+    retained: Retained = field(default_factory=dict)
 
     @property
     def voter_rows(self) -> list[MemberSettings]:
@@ -66,11 +69,15 @@ def derive_effective(published: Published, member: str) -> dict[str, EffectiveVa
 
 
 def _offered_values(published: Published, name: str) -> dict[str, str]:
-    return {
+    offered = {
         row.member: value.text
         for row in published.voter_rows
         if (value := row.values.get(name)) and value.explicit and not value.deliberate
     }
+    retained = published.retained.get(name)
+    if name == ANONYMOUS_READ and retained and retained.text not in offered.values():
+        offered[retained.source] = retained.text
+    return offered
 
 
 def strictest_values(published: Published, member: str) -> dict[str, str]:
@@ -95,7 +102,7 @@ def find_loosened(
 ) -> list[Loosened]:
     """List the settings that allow more once the cluster has only these members and voters."""
     rows = {name: row for name, row in before.rows.items() if name in members}
-    after = Published(rows=rows, voters=frozenset(voters))
+    after = replace(before, rows=rows, voters=frozenset(voters))
     affected: dict[tuple[str, str, str], list[str]] = {}
     for member in sorted(rows):
         old = derive_effective(before, member)

@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
 from hexhub.domain.operations.member_settings import EffectiveValue, Published, derive_effective
+from hexhub.formats.configuration.strictness import allows_more
 
-Kind: TypeAlias = Literal["conflict", "inherited", "deliberate", "unknown"]
+Kind: TypeAlias = Literal["conflict", "inherited", "retained", "loosened", "deliberate", "unknown"]
 """Only a `conflict` is an error."""
 
 
@@ -37,7 +38,8 @@ def compare(published: Published, members: Collection[str]) -> list[Difference]:
                 group[member] = current[member][setting].text
         differences += _find_conflict(setting, compared)
         values = {member: current[member][setting] for member in compared}
-        differences += _find_inherited(setting, values)
+        differences += _find_inherited(published, setting, values)
+        differences += _find_loosened(published, setting, compared)
         if deliberate and len({*compared.values(), *deliberate.values()}) > 1:
             message = f"{setting} is deliberately {_describe(deliberate)}"
             differences.append(Difference("deliberate", setting, list(deliberate), message))
@@ -54,13 +56,36 @@ def _find_conflict(setting: str, values: Mapping[str, str]) -> Iterator[Differen
         yield Difference("conflict", setting, minority, f"{setting} differs: {_describe(values)}")
 
 
-def _find_inherited(setting: str, values: Mapping[str, EffectiveValue]) -> Iterator[Difference]:
+def _find_inherited(
+    published: Published, setting: str, values: Mapping[str, EffectiveValue]
+) -> Iterator[Difference]:
     members = [name for name, value in values.items() if value.inherited_from]
     if not members:
         return
     value = values[members[0]]
+    if published.voters.isdisjoint(value.inherited_from):
+        message = f"{setting}={value.text} is retained from {value.inherited_from[0]}"
+        yield Difference("retained", setting, members, message)
+        return
     origin = f"inherited from {', '.join(value.inherited_from)} on {', '.join(members)}"
     yield Difference("inherited", setting, members, f"{setting}={value.text} is {origin}")
+
+
+def _find_loosened(
+    published: Published, setting: str, values: Mapping[str, str]
+) -> Iterator[Difference]:
+    """Report an unset setting whose default allows more than its retained value."""
+    if (retained := published.retained.get(setting)) is None:
+        return
+    members = [
+        member
+        for member, text in values.items()
+        if not published.rows[member].values[setting].explicit
+        and allows_more(setting, retained.text, text)
+    ]
+    if members:
+        message = f"{setting} is unset, but was {retained.text} in {retained.source}"
+        yield Difference("loosened", setting, members, message)
 
 
 def _group_by_value(values: Mapping[str, str]) -> dict[str, list[str]]:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Collection
 
+ANONYMOUS_READ = "ANONYMOUS_READ"
 BACKUP_KEEP = "HEXHUB_BACKUP_KEEP"
 REQUIRED_GROUP = "HEXHUB_OIDC_REQUIRED_GROUP"
 
 INHERITED = (
-    "ANONYMOUS_READ",
+    ANONYMOUS_READ,
     "BASIC_AUTH",
     "PASSWORD_SIGN_IN",
     "HEXHUB_REQUIRE_TWO_FACTOR",
@@ -20,7 +21,7 @@ INHERITED = (
 """The settings that a member takes from the voters, unless it sets them itself."""
 
 STRICTEST_FIRST = {
-    "ANONYMOUS_READ": ("false", "mirror", "true"),
+    ANONYMOUS_READ: ("false", "mirror", "true"),
     "REGISTRATION": ("closed", "open"),
     "BASIC_AUTH": ("false", "true"),
     "PASSWORD_SIGN_IN": ("false", "true"),

@@ -12,6 +12,7 @@ FIXES = {
     "conflict": "set the same value on every member, or list the setting in HEXHUB_LOCAL_SETTINGS "
     "on a member that must differ",
     "inherited": "set it there too, because the value lapses when those voters leave",
+    "loosened": "set it on every voter: to that value, or to its default if this is intended",
     "unknown": "start and upgrade those members",
 }
 LOOPBACK_PREFIXES = ("127.", "localhost:", "[::1]:")
@@ -19,15 +20,19 @@ LOOPBACK_PREFIXES = ("127.", "localhost:", "[::1]:")
 
 def settings_findings(state: Mapping[str, Any]) -> Iterator[Finding]:
     """Yield the differences between members, and the voters that could become a new hub."""
-    if len(state["members"]) == 1 or "setting_differences" not in state:
+    if "setting_differences" not in state:
         return
     for each in state["setting_differences"]:
         if each["kind"] == "deliberate":
             yield Finding(CHECK, "ok", each["message"])
+        elif each["kind"] == "retained":
+            yield Finding(CHECK, "ok", f"{each['message']}, until you set it")
         elif each["kind"] == "conflict":
             yield Finding(CHECK, "bad", each["message"], FIXES["conflict"], "differing_settings")
         else:
             yield Finding(CHECK, "note", each["message"], FIXES.get(each["kind"], ""))
+    if len(state["members"]) == 1:
+        return
     if not state["setting_differences"]:
         yield Finding(CHECK, "ok", "the members agree")
     yield from _find_possible_new_hubs(state)

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from cluster.discovery import is_loopback
 from hexhub.config import DEFAULT, Config, Secret, declared, hub_config_files
+from hexhub.config.loading import CLOSED_UPSTREAM
 from hexhub.config.settings import Declaration, format_value
 from hexhub.domain.operations.member_settings import EffectiveValue
 from hexhub.formats.configuration.rate_limits import RateLimits
@@ -57,6 +58,7 @@ class LocalSettings:
             setting.variable_name(name): LocalValue(
                 text=self._describe(name, setting),
                 explicit=config.sources[name] != DEFAULT,
+                implied=config.sources[name] == CLOSED_UPSTREAM,
                 deliberate=setting.variable_name(name) in config.local_settings,
                 voters_only=setting.scope in ("voters", "each voter"),
             )

@@ -118,9 +118,9 @@ def test_a_restore_accepts_the_root_secret_and_names_what_it_loosens(cluster, tm
     passphrase.write_text("the passphrase of another voter")
     node.environment["HEXHUB_BACKUP_DIR"] = str(tmp_path / "backups")
     restored = json.loads(node.command("backup", "restore", archive, "--replace", *options))
-    assert restored["more_open"] == ["ANONYMOUS_READ", "HEXHUB_BACKUP_KEEP"]
+    assert restored["more_open"] == ["HEXHUB_BACKUP_KEEP"]
     node.start()
-    assert statuses(node) == {200}
+    assert 200 not in statuses(node)
 
 
 def test_config_show_does_not_warn_on_a_stopped_single_node(tmp_path):

@@ -24,3 +24,29 @@ async def test_a_replica_without_the_upstreams_key_is_closed_too(tmp_path):
         for node in (voter, replica):
             for path in ("/tarballs/oak-1.0.0.tar", "/repo/packages/oak"):
                 assert (await node.hub.nobody.get(path)).status == 404
+
+
+async def test_the_mirror_stays_closed_without_the_key_until_the_setting_is_explicit(tmp_path):
+    async def status(**settings):
+        node = await world.start("branch", **settings)
+        await node.hub.hub.settings.exchange_at_startup()
+        return (await node.hub.nobody.get("/tarballs/oak-1.0.0.tar")).status
+
+    async with open_world(tmp_path) as world:
+        world.upstream.publish("oak", "1.0.0")
+        assert await status() == 200
+        assert await status(upstream_auth_key="key") == 404
+        assert await status() == 404
+        assert await status(anonymous_read="true") == 200
+        assert await status() == 200
+
+
+@pytest.mark.extended
+async def test_one_voters_explicit_value_ends_the_retained_one(tmp_path):
+    async with open_world(tmp_path) as world:
+        first = (await world.start_member("first", upstream_auth_key="key")).hub.hub
+        assert first.settings.published().retained
+        await world.start_member("second", upstream_auth_key="key", anonymous_read="true")
+        await eventually(lambda: not first.settings.published().retained)
+        await first.settings.try_publish()
+        assert not first.settings.published().retained

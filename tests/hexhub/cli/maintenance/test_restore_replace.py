@@ -143,6 +143,9 @@ async def test_script_with_exported_data_directory_supplies_settings(restore, se
 
 async def test_more_open_settings_are_reported(restore):
     output = await restore("--replace", "--dry-run", "--json")
+    assert "ANONYMOUS_READ" not in json.loads(output.out)["more_open"]
+    assert "ANONYMOUS_READ remains false" in output.err
+    output = await restore("--replace", "--dry-run", "--json", ANONYMOUS_READ="true")
     assert "ANONYMOUS_READ" in json.loads(output.out)["more_open"]
     assert "ANONYMOUS_READ is true, which allows more than false" in output.err
     output = await restore("--replace", "--dry-run", ANONYMOUS_READ="false")

@@ -105,6 +105,8 @@ NOT_CHANGES = {
     "address_matches.record_batch": "a suspension through the match has a record",
     "publisher_authority.set_first_owner": "its caller records the release or the move",
     "publisher_authority.transfer": "its caller records the transfer",
+    "retained_access.store_from_backup": "a part of a restore",
+    "retained_access.update": "follows the settings",
     "removed_publishers.record": "a part of a change",
     "removed_publishers.record_edit": "a part of a change",
     "removed_publishers.record_if_stopped": "a part of a change",
