@@ -23,7 +23,7 @@ import click
 
 from cluster.files import rename_durably
 from hexhub.cli.common.exit_codes import ExitCode
-from hexhub.cli.common.local_node import load_launch
+from hexhub.cli.common.local_node import load_launch, warn
 from hexhub.cli.diagnostics.health import PATHS, RETRY_S, wait_for_health
 from hexhub.cli.framework import input_files
 from hexhub.cli.framework.groups import example
@@ -32,7 +32,8 @@ from hexhub.cli.framework.targets import Target
 from hexhub.cli.server.root_secret_file import RootSecretFile, find_root_secret
 from hexhub.cli.server.secret import describe_unreadable
 from hexhub.cli.server.service_install import START_TIMEOUT_S, require_root, run_program, service
-from hexhub.config import service_paths, systemd
+from hexhub.config import DEFAULT, service_paths, systemd
+from hexhub.monitoring.findings.backups import NEEDS_PASSPHRASE
 from hexhub.runtime.local import private_files
 
 PENDING, PREVIOUS, NEW = "pending-secret", "previous-secret", "new-secret"
@@ -77,6 +78,9 @@ def rotate_secret(options: Options, to_file: Path | None, yes: bool, as_json: bo
         if not yes:
             question = "The service restarts, and every user is signed out. Continue?"
             click.confirm(question, abort=True, err=True)
+        if not config.secret_is_generated and config.sources["secret_is_generated"] == DEFAULT:
+            _mark_secret_as_generated()
+            file, configured = find_root_secret(found.launch, config)  # it may be the same file
         file.write(configured)  # fails while nothing depends on it, as on a read-only mount
         _save_secrets(configured, new)
         previous = folder / PREVIOUS
@@ -103,6 +107,11 @@ def rotate_secret(options: Options, to_file: Path | None, yes: bool, as_json: bo
         text += "\nRun this command on every remaining member now."
     text += f"\nMove these files to a safe place outside the hub: {', '.join(saved)}"
     show(value, as_json, text + describe_unreadable(value))
+    is_declared_supplied = (
+        config.sources["secret_is_generated"] != DEFAULT and not config.secret_is_generated
+    )
+    if config.backup_dir and not config.backup_passphrase and not is_declared_supplied:
+        warn(f"{NEEDS_PASSPHRASE.message}: {NEEDS_PASSPHRASE.fix}")
 
 
 @contextmanager
@@ -161,6 +170,14 @@ def _generate_secret(node: Options) -> str:
             ExitCode.INVALID,
         )
     return secrets.token_hex(32)
+
+
+def _mark_secret_as_generated() -> None:
+    """No stored copy of the settings has the new secret, so the backups must now contain it."""
+    path = service_paths.environment_file().resolve()
+    exists = path.exists()
+    lines = path.read_bytes().decode().removesuffix("\n") + "\n" if exists else ""
+    private_files.replace(path, f"{lines}HEXHUB_SECRET_IS_GENERATED=true\n", retain_mode=exists)
 
 
 def _save_secrets(configured: str, new: str) -> None:

@@ -202,8 +202,22 @@ def test_a_configured_secret_is_replaced_in_its_file(machine, name, text, variab
     if variable:
         (machine.etc / "hexhub.env").write_text(f"{variable}={file}\n")
     secret = machine.assert_rotated(machine.run(), SECRET)
-    assert (file.read_bytes().decode(), file.stat().st_mode & 0o777) == (text.format(secret), 0o640)
+    marker = "HEXHUB_SECRET_IS_GENERATED=true\n"
+    assert (machine.etc / "hexhub.env").read_text().endswith(marker)
+    content = file.read_bytes().decode().removesuffix(marker)
+    assert (content, file.stat().st_mode & 0o777) == (text.format(secret), 0o640)
     assert not machine.secret_file.exists()
+
+
+def test_backups_need_a_passphrase_after_a_supplied_secret_is_rotated(machine, tmp_path):
+    machine.secret_file.unlink()
+    settings = f"SECRET_KEY_BASE={SECRET}\nHEXHUB_BACKUP_DIR={tmp_path}/backups"
+    (machine.etc / "hexhub.env").write_text(settings)
+    for _ in range(2):
+        done = machine.run()
+        assert (done.code, "set HEXHUB_BACKUP_PASSPHRASE_FILE" in done.err) == (0, True)
+    assert (machine.etc / "hexhub.env").read_text().count("IS_GENERATED") == 1
+    assert "backups lack the generated root secret" in machine.node.try_command("doctor").stdout
 
 
 def test_refusals_change_nothing(machine):
