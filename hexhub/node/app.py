@@ -25,7 +25,7 @@ from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.member_summaries import MemberSummaries
 from hexhub.derived.node_state import NodeState
 from hexhub.derived.release_lists import ReleaseLists
-from hexhub.domain.accounts import first_run_tokens, users
+from hexhub.domain.accounts import first_run_tokens, stopped_publishers, users
 from hexhub.domain.auth import form_submissions, revocations
 from hexhub.domain.catalog import public_packages
 from hexhub.domain.core import audit, settings
@@ -191,7 +191,9 @@ async def open_hub(
         root = keyring.root_secret(config)
         peers = await stack.enter_async_context(PeerDiscovery.open(config))
         discovery = peers.discovery if linked else None
-        tables = await _open_tables(stack, config, root, discovery, wait or wait_until_formed)
+        tables = await _open_tables(
+            stack, config, root, discovery, wait or wait_until_formed, clock
+        )
         node, store, key = tables.node, tables.store, tables.key
         topics = TopicCounters(store)
         releases = ReleaseLists(store)
@@ -363,6 +365,7 @@ async def _open_tables(
     root: bytes,
     discovery: Discovery | None,
     wait: Callable[[Node], Awaitable[None]],
+    clock: Clock,
 ) -> _Tables:
     """Open the database, catch up with the cluster, and load the registry signing key."""
     node = await _open_node(config, root, discovery)
@@ -371,7 +374,7 @@ async def _open_tables(
     node.store.around = tracing.span
     node.store.on_proposal = lambda name, size: disk_failures.record_write()
     node.store.revocation_rules = revocations.RULES
-    node.store.check_writes = partial(_check_writes, root)
+    node.store.check_writes = partial(_check_writes, root, clock)
     node.store.on_revoked = partial(stale_permissions.record_revocation, node)
     if not _has_tables(node.store):
         await wait(node)
@@ -427,9 +430,10 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
         await hub_config.resume(hub, at_start=True)
 
 
-def _check_writes(root: bytes, tx: Transaction) -> None:
+def _check_writes(root: bytes, clock: Clock, tx: Transaction) -> None:
     secret_rotation.reject_stale_values(root, tx)
     form_submissions.spend(tx)
+    stopped_publishers.report_changes(tx, clock.now())
 
 
 async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -> Node:

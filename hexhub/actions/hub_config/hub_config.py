@@ -99,7 +99,7 @@ async def _report(hub: Hub, entries: list[ChangeNotice | Lookup]) -> None:
         return
     log = structlog.get_logger()
     notices = await table_scans.read_in_thread(hub.store, change_notices.resolve, entries)
-    for notice in change_notices.limit(notices):
+    for notice in change_notices.limit_report(notices):
         if notice.level == "warning":
             log.warning("hub configuration warning", reason=notice.message)
         else:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from cluster import Transaction, View
 
 RECORDS_MAX = 200
+REPORT_SIZE_MAX = 64 * 1024
 T = TypeVar("T")
 
 
@@ -35,6 +36,7 @@ class NoticeKind(Enum):
     EXHAUSTED_QUOTA = auto()
     EXISTING_PUBLISHER = auto()
     LAST_PUBLISHER = auto()
+    LIMITED_EXPIRY = auto()
     LITERAL_CLAIM = auto()
     MANAGED_ITEM = auto()
     MISSING_DEPENDENCY = auto()
@@ -65,6 +67,11 @@ LOCKOUTS = (
     NoticeKind.SELF_DEMOTION,
     NoticeKind.SSO_LOCKOUT,
     NoticeKind.SSO_READMISSION,
+)
+REMAINING_ACCESS = (
+    NoticeKind.REMAINING_GRANT,
+    NoticeKind.REMAINING_OWNERSHIP,
+    NoticeKind.REMAINING_PUBLISHER,
 )
 
 
@@ -169,13 +176,16 @@ def current() -> Collector | None:
 
 
 def resolve(view: View, entries: Iterable[ChangeNotice | Lookup]) -> list[ChangeNotice]:
-    """Run the lookups, and return each notice once, with the warnings first."""
+    """Run the lookups, and return each notice once, with the warnings and remaining access first."""
     found = (
         notice
         for entry in dict.fromkeys(entries)
         for notice in (entry.find(view, *entry.args) if isinstance(entry, Lookup) else (entry,))
     )
-    return sorted(dict.fromkeys(found), key=lambda notice: notice.level != "warning")
+    return sorted(
+        dict.fromkeys(found),
+        key=lambda each: (each.level != "warning", each.kind not in REMAINING_ACCESS),
+    )
 
 
 def preview_lockouts(tx: Transaction) -> list[ChangeNotice]:
@@ -186,16 +196,26 @@ def preview_lockouts(tx: Transaction) -> list[ChangeNotice]:
     return resolve(tx, (each for each in notices if each.kind in LOCKOUTS))
 
 
+def limit_report(notices: Sequence[ChangeNotice]) -> list[ChangeNotice]:
+    """Shorten the notices of a response body. Access that remains is never omitted."""
+    remaining = [each for each in notices if each.kind in REMAINING_ACCESS]
+    others = [each for each in notices if each.kind not in REMAINING_ACCESS]
+    return [*remaining, *limit(others, REPORT_SIZE_MAX)]
+
+
 def limit(
-    notices: Sequence[ChangeNotice], size: int = 64 * 1024, measure: Callable[[str], int] = len
+    notices: Sequence[ChangeNotice], size: int, measure: Callable[[str], int] = len
 ) -> list[ChangeNotice]:
     """Return the notices that fit, and count the others. A truncated command could do harm."""
     for at, notice in enumerate(notices):
         size -= measure(notice.message)
         if size < 0:
             text = f"Further notices that are not shown: {len(notices) - at}."
-            step = "A hub administrator can list the remaining access with: hexhub doctor"
-            is_access = notice.kind in (NoticeKind.REMAINING_GRANT, NoticeKind.REMAINING_OWNERSHIP)
-            rest = ChangeNotice(NoticeKind.OMITTED, text, step if is_access else "", notice.level)
-            return [*notices[:at], rest]
+            omitted = {each.kind for each in notices[at:]}
+            step = ""
+            if not omitted.isdisjoint(REMAINING_ACCESS):
+                step = "A hub administrator can list the remaining access with `hexhub user access`, or: hexhub doctor"
+            elif NoticeKind.STOPPED_PUBLISHER in omitted:
+                step = "A hub administrator can list the stopped publishers with: hexhub doctor"
+            return [*notices[:at], ChangeNotice(NoticeKind.OMITTED, text, step, notice.level)]
     return list(notices)

@@ -11,7 +11,13 @@ from msgspec.structs import replace
 from cluster import Transaction, View
 from hexhub.domain.accounts import grants, organizations, publisher_authority, sso_confirmation
 from hexhub.domain.cascade import cascade
-from hexhub.domain.catalog import advisories, owners, packages, publishing_rules, quotas
+from hexhub.domain.catalog import (
+    advisories,
+    owners,
+    packages,
+    publishing_rules,
+    quotas,
+)
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
@@ -163,6 +169,7 @@ def _switch(
     assert package is not None
     former = governing_organization(tx, repository, name)
     former_publishers = moved_settings.publisher_names(tx, repository, name)
+    fetched = {row.id: row.fetches for row in publishers.of_package(tx, repository, name)}
     dropped = [
         *_drop_publishers(tx, origin, package, target, now),
         *_drop_owners(tx, package, target),
@@ -187,6 +194,9 @@ def _switch(
         publisher_authority.set_first_owner(tx, name, None, now)
     if publishing_rules.get_rules(tx, target, name).trusted_only:
         publishing_rules.set_trusted_only(tx, target, name, True, now)
+    for row in publishers.of_package(tx, target, name):
+        lost = (each for each in fetched.get(row.id, ()) if each not in row.fetches)
+        dropped += [f"access of publisher {row.about or row.issuer} to {each}" for each in lost]
     result = MovedGrants(
         [row.username for row in owners.all_of(tx, moved)],
         [row.about or row.issuer for row in publishers.of_package(tx, target, name)],
@@ -230,14 +240,19 @@ def _drop_publishers(
         ended = [n for n in row.fetches if publisher_authority.fetch_problem(tx, row, n, now)]
         grantors = {name: row.grantors[name] for name in row.fetches if name not in ended}
         tx.put(replace(row, fetches=tuple(grantors), grantors=grantors))
-        dropped += [f"access of publisher {label} to {each}" for each in ended]
     return dropped
 
 
 def _may_follow(view: View, row: Publisher, target: str, now: datetime) -> bool:
-    """Whether a publisher's creator may give its jobs access to the whole target."""
+    """Whether a publisher's owner and creator may give its jobs access to the whole target."""
+    if target == PUBLIC or row.acts_for == f"org:{target}":
+        return True
+    # The target becomes the owner, so nothing that later happens to this user stops the publisher.
+    kind, _, owner = row.acts_for.partition(":")
+    if kind == "user" and organizations.role_of(view, target, owner) is None:
+        return False
     creator = grants.creator(view, row.created_by, row.created_at)
-    if target == PUBLIC or row.acts_for == f"org:{target}" or creator == "operator":
+    if creator == "operator":
         return True
     user = view.get(User, creator.partition(":")[2])
     if user is None or not sso_confirmation.has_access(view, user, now):

@@ -3,6 +3,8 @@
 1. Running a job never changes a later result.
 2. A stopped publisher restarts only if its own account regains access, or someone acts on that
    publisher by name.
+3. A move into an organization drops each publisher that acts for a user outside it, whether that
+   user, the operator or hub.yaml added it.
 
 Each sequence runs in a transaction that is discarded, so all start from the same hub.
 """
@@ -24,7 +26,7 @@ from msgspec.structs import replace
 from hexhub import schema as s
 from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
 from hexhub.domain.accounts import organizations, permissions, suspension
-from hexhub.domain.accounts.publisher_authority import find_problems
+from hexhub.domain.accounts.publisher_authority import find_problems, owner_problem
 from hexhub.domain.auth import job_keys, principals
 from hexhub.domain.catalog import owners
 from hexhub.domain.core.actors import Actor
@@ -56,6 +58,8 @@ class Event:
     named: frozenset = frozenset()
     """The source repositories of the publishers that someone acted on by name."""
     moved: tuple[str, str] | None = None
+    outsiders: tuple[str, ...] = ()
+    """How each working publisher was added that a move had to drop."""
 
 
 @pytest.fixture(autouse=True)
@@ -72,7 +76,7 @@ class World:
     def __init__(self, tx, hub, seed):
         self.tx, self.hub, self.random = tx, hub.hub, Random(seed)
         self.now, self.serial = hub.hub.now(), count()
-        self.sources, self.files = [], []
+        self.sources, self.files, self.applied = [], [], set()
         self.release = next(tx.scan(s.Release))
 
     def step(self, name=None):
@@ -164,8 +168,22 @@ class World:
 
     def move(self):
         row, target = self.pick(s.Package), self.random.choice([s.PUBLIC, *ORGANIZATIONS])
+        outsiders = [
+            each
+            for each in self.tx.scan(s.Publisher, row.repository, row.name)
+            if target != s.PUBLIC
+            and each.acts_for.startswith("user:")
+            and not self.tx.get(s.Membership, target, each.acts_for.removeprefix("user:"))
+        ]
+        working = [each for each in outsiders if not owner_problem(self.tx, each, self.now)]
         assert self.do(package_moves.move, row.repository, row.name, target).job is None
-        return Event(f"move {row.name} {target}", moved=(row.repository, target))
+        adopted = [e for e in outsiders if self.tx.get(s.Publisher, target, row.name, e.id)]
+        assert not adopted, f"{target} adopted {adopted}"
+        origins = tuple(
+            "hub.yaml" if each.id in self.applied else each.created_by.partition(":")[0]
+            for each in working
+        )
+        return Event(f"move {row.name} {target}", moved=(row.repository, target), outsiders=origins)
 
     def first_release(self):
         if any(row.name == "fresh" for row in self.tx.scan(s.Package)):
@@ -271,7 +289,9 @@ class World:
         wanted = hub_config.collect_items([config_items.to_hub_file(file)], self.now)
         self.now += timedelta(milliseconds=1)
         box = WebhookCipher(self.hub)
+        before = {row.id for row in self.tx.scan(s.Publisher)}
         hub_config.apply(self.tx, self.origin(), wanted, box, self.now, prune=prune)
+        self.applied |= {row.id for row in self.tx.scan(s.Publisher)} - before
         return wanted
 
     # Jobs
@@ -329,6 +349,7 @@ async def trace_of(hub, seed, job_rate):
 def check_restarts(seed, trace, seen):
     able, own = {}, {}
     for position, (event, results, stored) in enumerate(trace):
+        seen.update(f"outsider of {each}" for each in event.outsiders)
         for source, abilities in results.items():
             before = able.get(source, set())
             for ability in abilities - before:
@@ -356,12 +377,13 @@ def check_restarts(seed, trace, seen):
 
 async def check(hub, seeds):
     keeper = await hub.user("keeper", admin=True)
-    ann, bob, _, _ = [await hub.user(name, admin=name == "root") for name in USERS]
+    ann, bob, cyd, _ = [await hub.user(name, admin=name == "root") for name in USERS]
     await hub.organization("acme", keeper, ann="admin", bob="write", cyd="read")
     await hub.organization("beta", keeper, bob="admin", ann="read")
     assert (await ann.publish(package("acorn"))).status == 201
     assert (await ann.put("/api/packages/acorn/owners/bob", {"level": "full"})).status == 204
     assert (await bob.publish(package("birch"))).status == 201
+    assert (await cyd.publish(package("cedar"))).status == 201
     assert (await ann.publish(package("core"), repository="acme")).status == 201
     hub.clock.stop()
     seen = Counter()
@@ -382,6 +404,7 @@ async def test_jobs_and_side_effects_never_restart_a_publisher(hub):
     restarts = ("resume", "sign_in", "add_owner", "reassign", "apply", "first_release")
     assert {f"stop after {each}" for each in stops} <= seen.keys()
     assert {f"restart after {each}" for each in restarts} <= seen.keys()
+    assert {f"outsider of {each}" for each in ("user", "operator", "hub.yaml")} <= seen.keys()
 
 
 @pytest.mark.long

@@ -58,7 +58,7 @@ def _may_read(view: View, call: Call, notice: ChangeNotice) -> bool:
 
 def add_to_body(body: dict[str, object], notices: Sequence[ChangeNotice]) -> None:
     """Append to the lists `warnings` and `notes` of a JSON object."""
-    for notice in change_notices.limit(notices):
+    for notice in change_notices.limit_report(notices):
         listed = body.setdefault(f"{notice.level}s", [])
         assert isinstance(listed, list)
         listed.append(notice.message)

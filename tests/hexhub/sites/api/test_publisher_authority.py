@@ -8,6 +8,7 @@ import msgspec
 import pytest
 import yaml
 
+from hexhub.domain.core import change_notices
 from hexhub.domain.trusted_publishing import issuers
 from hexhub.schema import Publisher
 from tests.hexhub.cli.commands import operated
@@ -461,3 +462,44 @@ async def test_only_administrators_learn_of_another_packages_publisher(scene):
     await scene.run(ADD)
     printed = (await scene.run(f"publisher remove side {(await scene.row())['id']}")).err
     assert printed.startswith("note: The same jobs still fetch from acme through another publisher")
+
+
+async def test_a_move_drops_the_operators_publisher_for_a_former_member(scene):
+    await scene.run(ADD)
+    assert await scene.job() == WORKS
+    await scene.run("org member remove acme olaf")
+    moved = await scene.run("package move hexpm/side acme")
+    assert "Not moved: publisher olaf/side" in moved.out
+    assert "no publisher" in await scene.job()
+
+
+async def test_a_move_names_the_fetch_access_that_it_ends(scene):
+    await scene.run(ADD)
+    await scene.run("package move hexpm/side acme")
+    await scene.run("org create platform --admin mara")
+    moved = await scene.run("package move acme/side platform")
+    assert "access of publisher olaf/side to acme" in moved.out
+
+
+async def test_a_demotion_names_the_publisher_that_it_stops(scene):
+    hub = scene.node.hub
+    ada = await hub.user("ada", admin=True, permissions=("admin",))
+    await hub.user("root", admin=True)
+    entry = {"issuer": "ci", "claims": ENTRY["claims"], "repositories": ["acme"]}
+    assert (await ada.post("/api/admin/publishers/hexpm/side", entry)).status == 201
+    assert (await scene.run("user admin root --remove")).err == ""
+    await scene.run("user admin root")
+    demoted = await scene.run("user admin ada --remove")
+    assert "cannot fetch from acme: its access comes from ada, who is not a member" in demoted.err
+
+
+async def test_a_long_report_starts_with_all_remaining_access(scene, monkeypatch):
+    monkeypatch.setattr(change_notices, "REPORT_SIZE_MAX", 500)
+    for number in range(5):
+        await scene.run(f"{ADD} --environment stage{number}")
+    for number in range(8):
+        body = {"name": f"ci{number}", "permissions": [{"domain": "repositories"}]}
+        assert (await scene.olaf.post("/api/orgs/acme/keys", body)).status == 201
+    lines = (await scene.run("user suspend olaf")).err.splitlines()
+    assert all(f"still active: key ci{number}" in lines[number] for number in range(8))
+    assert lines[-1].endswith("list the stopped publishers with: hexhub doctor")
