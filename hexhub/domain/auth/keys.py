@@ -80,11 +80,27 @@ def create(
     )
     given = key_permissions.parse_requested(tx, owner, wanted)
     key_permissions.require_grantable(tx, origin, owner, given, in_browser=in_browser)
+    revoke_at = _limit_expiry(tx, origin, owner, revoke_at)
     key = add(tx, origin, owner, str(name), given, revoke_at, secret_hash, now)
     if key.name != name:
         text = f"The new key is named {key.name}, because the key {name} exists."
         change_notices.add(tx, ChangeNotice(NoticeKind.RENAMED_KEY, text, level="note"))
     return key
+
+
+def _limit_expiry(
+    tx: Transaction, origin: Origin, owner: str, requested: datetime | None
+) -> datetime | None:
+    """Keep an expiring personal key from renewing itself, directly or through a token."""
+    source = origin.actor.key or origin.actor.exchanged_key
+    if origin.operator or source is None or source.owner != owner or owner.startswith("org:"):
+        return requested
+    if source.revoke_at is None or (requested is not None and requested <= source.revoke_at):
+        return requested
+    text = f"The new key expires at {source.revoke_at:%Y-%m-%d %H:%M} UTC, like the key that created it."
+    step = "For a later expiry, create the key on the website."
+    change_notices.add(tx, ChangeNotice(NoticeKind.LIMITED_EXPIRY, text, step))
+    return source.revoke_at
 
 
 def add(

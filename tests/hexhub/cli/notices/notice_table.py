@@ -16,6 +16,7 @@ from hexhub.services.sso import sso_group_roles
 from tests.hexhub import grants
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.notices.notice_interfaces import PASSWORD
+from tests.hexhub.hubs import Person
 from tests.hexhub.packages import Requirement, package
 
 
@@ -89,6 +90,13 @@ def move_core():
 
 async def vera_creates_a_key(via):
     await (await via.hub.key("vera", "api")).post("/api/orgs/acme/keys", {"name": "ci"})
+
+
+async def renew_an_expiring_key(via):
+    first = await via.mara.post("/api/keys", {"name": "first", "revoke_at": "2999-01-01T00:00:00Z"})
+    holder = Person(via.hub, "mara", first.value["secret"])
+    warnings = (await holder.post("/api/keys", {"name": "second"})).value["warnings"]
+    return [f"warning: {each}" for each in warnings]
 
 
 async def vera_publishes(via):
@@ -254,6 +262,12 @@ ROWS = [
         "For a rehire, even one that the directory reactivates, run: hexhub user resume vera",
         [*commands("user delete vera --yes"), ("admin_api", "POST /users/vera/delete")],
         given=[link_vera, run("user suspend vera")],
+    ),
+    Row(
+        Kind.LIMITED_EXPIRY,
+        "warning: The new key expires at 2999-01-01 00:00 UTC, like the key that created it. "
+        "For a later expiry, create the key on the website.",
+        [renew_an_expiring_key],
     ),
     # The public API omits this note, because scripts read the output of `mix hex.user key`.
     Row(
