@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import asynccontextmanager, suppress
 from itertools import islice
 
+from cluster import View
 from hexhub.errors import NotFound, Unavailable
 from hexhub.hub import Hub
 from hexhub.runtime.single_flight import SingleFlight
@@ -67,11 +68,12 @@ class DownloadCheck:
         with self._hub.store.view() as view:
             releases = islice(view.scan(Release), SCANNED_ROWS)
             files = islice(view.scan(CachedFile, after=("tarballs/",)), SCANNED_ROWS)
-            published = sorted({(row.size, row.outer_checksum) for row in releases})
+            # Different packages come first, so that the loss of one is not taken for all.
+            candidates = (*_by_size(_first_of_each_package(view)), *_by_size(releases))
             mirrored = sorted(
                 (row.size, row.checksum) for row in files if row.path.endswith(".tar")
             )
-        return [each for _, each in published[:TRIES]], [each for _, each in mirrored[:TRIES]]
+        return list(dict.fromkeys(candidates))[:TRIES], [each for _, each in mirrored[:TRIES]]
 
     async def _try_read(self, checksum: bytes) -> str | None:
         """Record a failure, and return its cause."""
@@ -101,7 +103,16 @@ class DownloadCheck:
 
     def _describe_problem(self) -> str:
         """The text is public, so it omits the error."""
-        problem = "storage detached" if self._is_detached() else "storage cannot be read"
+        status = self._hub.node.status()
+        has_voter = any(each.reachable and not each.replica for each in status.members)
+        if self._is_detached():
+            problem = "storage detached"
+        elif fetches_on_demand(self._hub.storage) and status.replica and not has_voter:
+            problem = "no voter can be reached"
+        elif all(isinstance(each, bytes) for each in self._failures):
+            problem = "stored tarballs are missing or damaged"
+        else:
+            problem = "storage cannot be read"
         usage = cache_usage(self._hub.storage)
         has_cache = usage is not None and usage.cached_bytes > 0
         return f"{problem}, so only cached files are served" if has_cache else problem
@@ -114,6 +125,19 @@ class DownloadCheck:
             for task in self._reads.tasks():
                 task.cancel()
             await asyncio.gather(*self._reads.tasks(), return_exceptions=True)
+
+
+def _first_of_each_package(view: View) -> Iterator[Release]:
+    after = None
+    for _ in range(SCANNED_ROWS):
+        if (row := next(view.scan(Release, after=after), None)) is None:
+            return
+        yield row
+        after = (row.repository, row.package)
+
+
+def _by_size(releases: Iterable[Release]) -> list[bytes]:
+    return [each for _, each in sorted((row.size, row.outer_checksum) for row in releases)]
 
 
 async def _read_start(blob: Blob) -> None:

@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import hashlib
+import os
 import threading
 from contextlib import AsyncExitStack, suppress
 from types import SimpleNamespace
@@ -16,6 +17,7 @@ from hexhub.storage.backends import backend_of, cache_usage, layers_of
 from hexhub.storage.disk import disk_reserve, local
 from hexhub.timings import Timings
 from tests.hexhub import hubs
+from tests.hexhub.packages import package
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.maintenance import cache_file, find_task, path_of, publish, run_task
 from tests.hexhub.storage.s3_settings import settings
@@ -173,6 +175,31 @@ async def test_one_damaged_tarball_raises_no_alarm(hub, site, count, damage):
         path.write_bytes(body)
 
 
+async def test_the_loss_of_one_package_raises_no_alarm(hub, site):
+    mara = await hub.user("mara")
+    lost = [package("acorn", f"1.0.{number}") for number in range(download_check.TRIES)]
+    for body in (*lost, package("birch", "1.0.0", os.urandom(500).hex())):
+        assert (await mara.publish(body)).status == 201
+    for body in lost:
+        path_of(site.folder, body).unlink()
+    assert all(await site.answers())
+
+
+@pytest.mark.release
+async def test_a_replica_names_its_unreachable_voter(cluster):
+    (voter,) = await cluster.form({})
+    await cluster.publish(voter)
+    replica = await cluster.add("replica", cluster_role="replica")
+    await eventually(replica.is_ready)
+    await replica.hub.store.barrier()
+    await voter.stop()
+    await eventually(lambda: not any(e.reachable for e in replica.hub.node.members()[1:]))
+    await answer_after(
+        STEPS_PER_MINUTE, replica.client, find_task(replica.client, "download_check")
+    )
+    assert replica.hub.files.integrity.read_problem.startswith("no voter can be reached")
+
+
 async def test_the_mirror_replaces_its_lost_files_but_not_unreadable_storage(
     hub, site, monkeypatch
 ):
@@ -199,7 +226,7 @@ async def test_a_readable_mirror_hides_no_lost_releases_and_one_read_ends_the_al
     for body in bodies:
         path_of(site.folder, body).unlink()
     assert await site.answers(5) == [True, True, False, False, False]
-    with pytest.raises(Unavailable, match="storage cannot be read: a tarball is missing"):
+    with pytest.raises(Unavailable, match="tarballs are missing or damaged: a tarball is missing"):
         await site.task.step()
     for body in bodies:
         path_of(site.folder, body).write_bytes(body)
