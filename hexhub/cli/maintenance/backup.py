@@ -432,7 +432,7 @@ def restore(
     """
     inputs = [each for each in (file, passphrase_file) if isinstance(each, Path)]
     job = Restore(options.local, _passphrase(passphrase_file), inputs, dry_run, replace, _progress)
-    selection = Selection(file, at, include_incomplete)
+    selection = Selection(file, at, include_incomplete, job.has_objects)
 
     async def work() -> dict[str, Any]:
         async with selection.open(options) as (name, found):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -53,6 +53,8 @@ class Selection:
     location: Path | S3Url
     at: datetime | None
     include_incomplete: bool
+    has_objects: Callable[[Path], Awaitable[bool]] | None = None
+    """Tests whether the storage has every object of an archive that has only the tables."""
     absent: catalog.Entry | None = None
     """The backup that `open` would have selected, if the directory had its intact manifest."""
     newer_tables: catalog.Entry | None = None
@@ -109,6 +111,11 @@ class Selection:
         _name_intact(entry, intact)
         return entry
 
+    async def _is_usable(self, newest: catalog.Entry) -> bool:
+        if self.at or self.has_objects is None or not isinstance(self.location, Path):
+            return False
+        return newest.tables_only and await self.has_objects(self.location / newest.path)
+
     async def _choose(self, source: BackupBucket | BackupFolder) -> list[catalog.Entry]:
         """Return the backups in their order, up to the selected one."""
         headers, owner = await source.read_headers(), await owner_markers.read_owner(source)
@@ -120,6 +127,8 @@ class Selection:
         entry, skipped = catalog.select(
             entries, self.at, include_incomplete=self.include_incomplete
         )
+        if skipped and await self._is_usable(entries[-1]):
+            entry, skipped = entries[-1], 0
         if self.at is None and len(entries) > 1 and entry.at > now() + CLOCK_TOLERANCE:
             raise Failed(
                 f"{entry.name} is dated in the future, so it may not be the newest backup: "

@@ -97,6 +97,14 @@ class Restore:
                 keyring.save_root_secret(config, old)
             return await self._write(backup, old, given or old)
 
+    async def has_objects(self, archive: Path) -> bool:
+        """Whether a tables-only archive is intact, and the storage has all of its objects."""
+        with suppress(InvalidBackup), references.temporary() as referenced:
+            await restore.FileBackup(archive).verify(lambda size: None, referenced.collect)
+            found = await _check_storage(self.node.config, referenced, report=lambda each: None)
+            return not (found.hosted or found.mirrored or found.error)
+        return False
+
     async def _verify(self, backup: restore.Backup) -> read.Summary:
         """Verify the backup, and list the objects that the restore cannot provide."""
         if isinstance(backup, restore.FileBackup) and backup.header.tables_only:
@@ -180,13 +188,18 @@ def _opens(header: Header, root: bytes) -> bool:
     return True
 
 
-async def _check_storage(config: Config, referenced: references.References) -> references.Shortfall:
+def _warn_about_missing(reference: references.Reference) -> None:
+    warn(f"missing from the storage: {reference.label} ({reference.checksum.hex()})")
+
+
+async def _check_storage(
+    config: Config,
+    referenced: references.References,
+    report: Callable[[references.Reference], None] = _warn_about_missing,
+) -> references.Shortfall:
     """Only read the storage: opening it would modify the files of the previous hub."""
     from hexhub.node.wiring import components
     from hexhub.storage.s3.storage import S3Storage
-
-    def report(reference: references.Reference) -> None:
-        warn(f"missing from the storage: {reference.label} ({reference.checksum.hex()})")
 
     if config.storage_type == "local":
         return await referenced.check(

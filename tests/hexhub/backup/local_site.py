@@ -26,8 +26,8 @@ class LocalSite:
         self.clock.ahead += timedelta(**later or {"minutes": 5})
         return await self.schedule.run(self.hub.backup_source())
 
-    async def offline(self, command, *arguments, location=None):
-        environ = {"SECRET_KEY_BASE": SECRET, "DATA_DIR": str(self.folder.parent / "new/data")}
+    async def offline(self, command, *arguments, location=None, **environ):
+        environ |= {"SECRET_KEY_BASE": SECRET, "DATA_DIR": str(self.folder.parent / "new/data")}
         words = ("backup", command, str(location or self.folder), *arguments)
         return await asyncio.to_thread(run, *words, environ=environ)
 

@@ -1,9 +1,12 @@
 """Scheduled archives on a volume that is becoming too small."""
 
+import shutil
+
 import pytest
 
 from hexhub.errors import StorageFull
 from hexhub.monitoring.findings.backups import check_backups
+from hexhub.storage.backends import backend_of
 from tests.hexhub.backup.command_support import printed_json
 from tests.hexhub.backup.local_site import CACHED, local_site
 
@@ -67,6 +70,17 @@ async def test_the_tables_are_saved_if_the_objects_do_not_fit(site, monkeypatch,
     site.limit_volume(monkeypatch, 1 << 30)
     await site.back_up(seconds=1)
     assert await findings(site) == []
+
+
+async def test_the_newest_tables_are_restored_if_the_storage_has_their_objects(
+    site, monkeypatch, tmp_path
+):
+    site.limit_volume(monkeypatch, site.used() + len(CACHED) - 1)
+    assert await writes_after(site, 86400)
+    storage = shutil.copytree(backend_of(site.hub.storage).folder, tmp_path / "intact")
+    restored = await site.offline("restore", "--json", STORAGE_PATH=str(storage))
+    assert (restored.code, printed_json(restored)["file"].endswith(site.names()[-1])) == (0, True)
+    assert "newer" not in restored.err
 
 
 async def test_the_newest_tables_are_selected_if_no_archive_has_objects(site, monkeypatch):
