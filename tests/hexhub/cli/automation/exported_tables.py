@@ -96,6 +96,7 @@ UNREPORTED = {
         s.SetUpChange,
         s.SetUpPart,
         "backup_lease",
+        "retained_access",
         "backup_verifications",
         "backup_voters",
         "backups",
