@@ -107,7 +107,8 @@ def install(project: Project, server: Server) -> float:
         repository = f'#{{<<"hexpm">> => #{{url => {url}, public_key => {key}}}}}'
         sources["home/.hex/hex.config"] = f"{{'$repos',{repository}}}.\n"
     else:
-        repository = f'#{{name => <<"hexpm">>, repo_url => {url}, repo_public_key => {key}}}'
+        keys = f"repo_public_key => {key}, repo_root_keys => undefined"
+        repository = f'#{{name => <<"hexpm">>, repo_url => {url}, {keys}}}'
         sources["rebar.config"] += f"{{hex, [{{repos, replace, [{repository}]}}]}}.\n"
         environment["HEX_CDN"] = server.url
     with tempfile.TemporaryDirectory(prefix="hexhub-bench-") as folder:

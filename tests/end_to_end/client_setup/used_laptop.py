@@ -192,7 +192,8 @@ class Laptop(Machine):
         self.write(
             ".config/rebar3/rebar.config",
             f'{{plugins, [global_tool]}}.\n{{ssl_cacerts_path, "{authority}"}}.\n'
-            f'{{hex, [{{repos, [#{{name => <<"hexpm">>, repo_public_key => {pem}}}]}}]}}.\n',
+            f'{{hex, [{{repos, [#{{name => <<"hexpm">>, repo_root_keys => undefined,'
+            f" repo_public_key => {pem}}}]}}]}}.\n",
         )
         self.add_project("open_source", "", "")
         self.add_project("client", '{:ex_core, "~> 1.0", organization: "acme"},', "erl_core,")
