@@ -193,7 +193,7 @@ def test_info_shows_a_package_and_a_release(bench: Bench, published: str) -> Non
 
 def test_info_reports_an_unknown_package(bench: Bench) -> None:
     output = bench.publisher.try_run(bench.projects, "hex.info", "no_such_package")
-    assert output.code == 1
+    assert output.code in (1, 2)  # 2 from Hex 2.8
     assert "No package with name no_such_package" in output.text
 
 

@@ -381,6 +381,8 @@ API = (
         "POST /orgs/{organization}/invitations": expect(administers, {}),
         "DELETE /orgs/{organization}/invitations/{email}": expect(administers, found=False),
         # Only in test mode.
+        "POST /user": expect(no_one, {}),
+        "POST /key": expect(no_one, {}),
         "POST /repo": expect(no_one, {}),
         "POST /oauth_client": expect(no_one, {}),
         "POST /oauth_token": expect(no_one, {}),
