@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -35,6 +36,7 @@ from hexhub.storage import Storage
 from hexhub.storage.backends import adapt, layers_of
 from hexhub.storage.caches import replica_cache
 from hexhub.storage.caches.hybrid import HybridStorage
+from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.caches.replica_cache import ReplicaCache
 from hexhub.storage.copying.backfill import Backfill
@@ -46,6 +48,7 @@ from hexhub.storage.s3.client import Bucket
 from hexhub.storage.s3.diagnosis import CREDENTIAL_KEYS, ENDPOINT_KEYS
 from hexhub.storage.s3.storage import ReadOnlyBucket, S3Storage
 from hexhub.storage.spool import Spool
+from hexhub.storage.unpacked import PackCache
 
 JOURNALS = "arriving"
 ISSUER_S = 10.0
@@ -198,6 +201,13 @@ async def open_member_storage(config: Config, node: Node, spool: Spool, clock: C
         return storage
     cache = await _open_replica_cache(cache_folder, clock)
     return member_disk(config, node, spool, directory, cache, clock)
+
+
+def open_pack_cache(
+    config: Config, storage: Storage, small: SmallBlobs, spool: Spool, threads: ThreadPoolExecutor
+) -> PackCache:
+    """Open the cache of unpacked archives, which shares the spool's volume."""
+    return PackCache(storage, small, config.data_dir / "unpacked", threads)
 
 
 def _cluster_uses_disks(node: Node) -> bool:
