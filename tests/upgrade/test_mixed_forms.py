@@ -70,7 +70,7 @@ def test_forms_cross_releases(tmp_path, release):
 
         new.submit(new.get(USERS), f"{USERS}/tomas/suspend")
         assert state_of(new, "tomas") == "suspended"
-        old.submit(old.get(USERS), f"{USERS}/tomas/enable")
+        old.submit(old.get(USERS), f"{USERS}/tomas/resume")
         assert state_of(new, "tomas") == "active"
         new.submit(new.get(USERS), f"{USERS}/tomas/suspend")
         third.command("user", "disable", "tomas")

@@ -74,14 +74,14 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
         upgrade(new, members)
         until(lambda: all(n.request("GET", "/health").status == 200 for n in members), "readiness")
         code, found, _ = doctor(old)
-        assert (code, ("set-up", "bad") in found) == (1, True)
+        assert (code, ("configuration", "bad") in found) == (1, True)
         old.root = ROOT  # only the CLI
         code, current, _ = doctor(old)
         assert code == 1
         assert {about for about, _ in current ^ found} <= {"upgrade", "defaults"}
         _, own, _ = doctor(new)
         assert {about for about, level in own if level == "bad"} == {
-            "set-up",
+            "configuration",
             "task hub_config_file",
         }
         until(lambda: "not checked" not in str(doctor(new)[2]), "the older member's results")

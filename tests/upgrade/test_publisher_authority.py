@@ -1,6 +1,7 @@
 """The upgrade keeps the publishers of active users working, and revives none of a departed user."""
 
 import json
+from uuid import uuid4
 
 import pytest
 
@@ -156,6 +157,7 @@ def test_the_upgrade_pins_the_unused_publishers_of_a_source(tmp_path):
             def is_admitted(environment, repository_id, source="ci/mono"):
                 audience = send(node, None, "GET", "/api/oidc/audience")["audience"]
                 claims = {"environment": environment, "repository_id": repository_id}
+                claims["jti"] = uuid4().hex  # an equal token in the same second is a replay
                 jwt = issuer.sign(audience, repository=source, event_name="push", **claims)
                 response = node.request(
                     "POST",

@@ -80,7 +80,9 @@ def test_exports_work_on_a_new_hub(commit, tmp_path):
             node.create_user("mara")
             node.command("apply", "-f", str(saved / "hub.yaml"))
             expected = yaml.safe_load((saved / "hub.yaml").read_text())
-            assert without_new_keys(yaml.safe_load(node.command("export"))) == expected
+            exported = yaml.safe_load(node.command("export"))
+            is_older = releases.is_before(commit, releases.V0_12_0)
+            assert (without_new_keys(exported) if is_older else exported) == expected
 
 
 @pytest.mark.parametrize("commit", releases.cases(WITH_CONFIGURATION), ids=releases.label)

@@ -33,12 +33,13 @@ def test_saved_data_is_migrated_and_every_action_is_checked(number, tmp_path):
     unpack(ARCHIVES / f"format-{number}.tar.gz", tmp_path / "data")
     node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET, "HEXHUB_README_PICTURES": "false"})
     try:
-        assert report(node)[1] == ["public_packages"]
+        version = number.partition("-")[2]
+        has_chosen = releases.SCHEMAS.get(version, 0) >= releases.SCHEMAS["0.12.0"]
+        assert report(node)[1] == ([] if has_chosen else ["public_packages"])
         node.allow_public_packages()
         findings, actions = report(node)
         assert findings["schema"]["message"].startswith(MIGRATED)
         assert (findings["upgrade"]["level"], actions) == ("ok", [])
-        version = number.partition("-")[2]
         recorded = version if version in RECORDED_VERSIONS else ""
         assert node.operator("GET", "/cluster")["first_release"] == recorded
     finally:

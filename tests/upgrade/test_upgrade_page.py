@@ -66,10 +66,6 @@ def test_the_documented_upgrade_and_rollback_succeed(tmp_path, count, release):
         shown = run_block(status, order[-1], ROOT, tmp_path)
         assert shown.partition("VERSION")[2].count(f" {__version__}") == count
         assert "no migration is pending" in shown
-        action = re.search(
-            r"hexhub (package public allow)", run_block(doctor, order[0], ROOT, tmp_path)
-        )
-        order[0].command(*action[1].split())
         for node in members:
             assert "no outstanding action" in run_block(doctor, node, ROOT, tmp_path)
         check(order[0])
