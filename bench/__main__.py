@@ -32,7 +32,6 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Repeated requests", 600, "mirror.repeated_requests"),
     ("Cached installs", 600, "mirror.cached_installs"),
     ("Mirror waiting time", 900, "mirror.installs"),
-    ("Freshness headers", 600, "mirror.freshness"),
     ("Uncached files", 600, "mirror.cold_miss --rounds 7"),
     ("CI stampede", 900, "mirror.stampede"),
     ("Complete mirror", 4800, "mirror.complete"),

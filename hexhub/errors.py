@@ -170,11 +170,12 @@ class SignatureFailure(BadUpstreamResponse):
     hides_changes = False
     """Whether its content differs from that of the cached file."""
 
-    def __init__(self, next_step: str) -> None:
+    def __init__(self, next_step: str, cause: str = "") -> None:
         super().__init__(
-            "the upstream's registry has a bad signature. "
+            f"the upstream's registry has a bad signature{cause and f' ({cause})'}. "
             f"Next step for the hub's administrator: {next_step}"
         )
+        self.next_step, self.cause = next_step, cause
 
 
 class ReportedSignatureFailure(SignatureFailure):

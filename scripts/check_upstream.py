@@ -2,7 +2,7 @@
 
 Requires Elixir, Erlang/OTP 25 or later, and curl. The clients are installed in a temporary home.
 The hub receives HEXHUB_UPSTREAM_VERIFY, HEXHUB_UPSTREAM_CA_FILE and HTTPS_PROXY, if they are set.
-It also checks the setup, private packages, a blocked package, a rebar3 plugin in a mix project,
+It first verifies the key chain. It also checks the setup, private packages, a blocked package, a rebar3 plugin in a mix project,
 `rebar3 hex publish` and `mix hex.publish --wait`. The exit code is 0 only if every check passed,
 except for `--wait` before Hex 2.7, and rebar3_hex if another upstream lacks it.
 """
@@ -19,10 +19,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from hexhub import __version__
+from hexhub import __version__, config
+from hexhub.cli.server.key_chain_check import check_key_chain
+from hexhub.errors import CannotStart
 from scripts.temporary_clients import Machine, find_programs, install_clients
-from scripts.temporary_hub import StepFailed, TemporaryHub, reserve_port, start_hub
+from scripts.temporary_hub import INHERITED, StepFailed, TemporaryHub, reserve_port, start_hub
 from scripts.upstream_checks import CHECKS, Lab
+
+KEY_CHAIN = ("hub", "key chain")
 
 
 def describe_failure(error: StepFailed, records: Sequence[Mapping[str, Any]]) -> str:
@@ -33,6 +37,19 @@ def describe_failure(error: StepFailed, records: Sequence[Mapping[str, Any]]) ->
         if each.get("level") != "info" or str(each.get("status")).startswith(("4", "5"))
     ]
     return "\n".join([str(error), *lines[:10]])
+
+
+def check_chain(settings: Mapping[str, str]) -> str:
+    """Verify the upstream's key chain, which needs no client. Raises StepFailed."""
+    with tempfile.TemporaryDirectory(prefix="hexhub-check-") as folder:
+        inherited = {name: os.environ[name] for name in INHERITED if os.environ.get(name)}
+        try:
+            loaded = config.load({**inherited, **settings}, checkout=Path(folder))
+        except CannotStart as error:
+            raise StepFailed(str(error)) from None
+        for each in check_key_chain(loaded):
+            return f"passed: {each.message}" if each.level == "ok" else f"FAILED: {each.message}"
+    return "skipped: an RSA key verifies this upstream"
 
 
 def run_checks(
@@ -62,8 +79,11 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="check_upstream.sh", description=__doc__)
     parser.add_argument("--upstream", metavar="URL", help="an upstream other than hex.pm")
     parser.add_argument("--public-key", metavar="FILE", type=Path, help="its public key (PEM)")
+    parser.add_argument("--root-keys", metavar="FILE", type=Path, help="its root keys (PEM)")
     options = parser.parse_args()
     settings = {}
+    if options.root_keys is not None:
+        settings["HEXHUB_UPSTREAM_ROOT_KEYS_FILE"] = str(options.root_keys.resolve())
     if options.upstream is not None or options.public_key is not None:
         if not options.upstream or not options.public_key:
             parser.error("specify both --upstream and --public-key")
@@ -74,8 +94,10 @@ def main() -> int:
     verify = os.environ.get("HEXHUB_UPSTREAM_VERIFY") or "signature"
     upstream = options.upstream or "hex.pm"
     print(f"HexHub {__version__}, mirroring {upstream} (verification: {verify})", flush=True)
-    results = dict.fromkeys(CHECKS, "NOT RUN")
+    results = dict.fromkeys((KEY_CHAIN, *CHECKS), "NOT RUN")
     try:
+        results[KEY_CHAIN] = check_chain(settings)
+        print(f"key chain: {results[KEY_CHAIN]}", flush=True)
         path = find_programs()
         with (
             tempfile.TemporaryDirectory(prefix="hexhub-check-") as folder,

@@ -47,6 +47,7 @@ def create_nodes(root: Path, cleanup: ExitStack, password: str) -> tuple[Upstrea
         "HEXHUB_CLUSTER_NODES": ",".join(each.address for each in members),
         "HEXHUB_UPSTREAM_URL": upstream.url,
         "HEXHUB_UPSTREAM_PUBLIC_KEY_FILE": str(upstream.key_file),
+        **upstream.root_settings,
     }
     for each in members:
         each.settings |= shared

@@ -4,11 +4,6 @@ on:
   schedule:
     - cron: "23 5 * * *"
   workflow_dispatch:
-    inputs:
-      verify:
-        description: HEXHUB_UPSTREAM_VERIFY
-        type: choice
-        options: [signature, tls]
 
 permissions:
   contents: read
@@ -29,5 +24,3 @@ jobs:
           install-hex: false
           install-rebar: false
       - run: ./scripts/check_upstream.sh
-        env:
-          HEXHUB_UPSTREAM_VERIFY: ${{ inputs.verify }}

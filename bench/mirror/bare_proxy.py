@@ -1,4 +1,4 @@
-"""The least that a verifying mirror in Python does: one check and an unsynced write per file."""
+"""The least that a verifying mirror in Python does: the checks of a file, and an unsynced write."""
 
 from __future__ import annotations
 
@@ -12,9 +12,11 @@ from pathlib import Path
 
 import uvloop
 from aiohttp import ClientSession, TCPConnector, web
-from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
-from hexhub.formats.repository import registry as wire
+from hexhub.clock import SYSTEM_CLOCK
+from hexhub.formats.crypto import chain_keys
+from hexhub.formats.repository import key_chain
+from scripts.signing_chain import ROOT_THRESHOLD, ROOTS, SigningChain
 
 
 @dataclass(frozen=True)
@@ -26,14 +28,12 @@ class BareProxy:
 
 
 @contextmanager
-def serving(
-    upstream: str, key: RSAPublicKey, folder: Path, connections: int = 0
-) -> Iterator[BareProxy]:
+def serving(upstream: str, folder: Path, connections: int = 0) -> Iterator[BareProxy]:
     """Run the proxy in a process of its own, with this many upstream connections; 0 is unlimited."""
     folder.mkdir()
     listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
     process = multiprocessing.get_context("fork").Process(
-        target=_serve, args=(listener, upstream, key, folder, connections), daemon=True
+        target=_serve, args=(listener, upstream, folder, connections), daemon=True
     )
     process.start()
     try:
@@ -44,10 +44,14 @@ def serving(
         listener.close()
 
 
-def _serve(
-    listener: socket.socket, upstream: str, key: RSAPublicKey, folder: Path, connections: int
-) -> None:
+def _serve(listener: socket.socket, upstream: str, folder: Path, connections: int) -> None:
     payloads: dict[str, bytes] = {}
+    keys = filter(None, (chain_keys.load(each.der) for each in ROOTS))
+    bodies = (
+        SigningChain().key_list(f"keys/{name}") or b"" for name in ("intermediate", "signing")
+    )
+    roots = key_chain.Roots({each.id: each for each in keys}, ROOT_THRESHOLD)
+    lists = key_chain.verify_lists(roots, *bodies, now=None)
 
     async def start() -> web.Application:
         session = ClientSession(connector=TCPConnector(limit=connections), auto_decompress=False)
@@ -57,7 +61,9 @@ def _serve(
                 body = await response.read()
             checksum, name = hashlib.sha256(body), request.match_info["file"].partition("-")[0]
             if request.path.startswith("/packages/"):
-                payloads[name] = wire.unseal(body, key, size_max=1 << 20)
+                payloads[name], _ = key_chain.verify_file(lists, "packages", body, size_max=1 << 20)
+                header, digest = response.headers[key_chain.HEADER], hashlib.sha256(payloads[name])
+                key_chain.verify_header(lists, header, digest.digest(), SYSTEM_CLOCK.timestamp())
             elif checksum.digest() not in payloads[name]:
                 raise web.HTTPBadGateway
             (folder / checksum.hexdigest()).write_bytes(body)

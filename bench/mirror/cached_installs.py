@@ -22,7 +22,6 @@ from bench.mirror import installs
 from bench.mirror.installs import BURST, PAUSE_S, Deployment, Project
 from bench.support import nodes, tables, upstream_files
 from bench.support.nodes import BenchNode
-from hexhub.formats.crypto import signing_key
 from tests.ports import free_port
 from tests.support import generated_upstream, packages
 
@@ -121,13 +120,11 @@ def measure_states(comparison: Comparison) -> None:
 
 
 def main() -> None:
-    key, names = signing_key.generate(), [name for each in PROJECTS for name in each]
-    files = upstream_files.build(names, names[::10], key)
+    names = [name for each in PROJECTS for name in each]
+    files = upstream_files.build(names, names[::10])
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
-        (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))
         settings = {
-            "UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem"),
             "ANONYMOUS_READ": "false",
             "BEHIND_PROXY": "127.0.0.1",
         }

@@ -31,7 +31,6 @@ from bench.mirror import bare_proxy, installs
 from bench.mirror.installs import Project
 from bench.support import nginx, nodes, tables, upstream_files
 from bench.support.upstream_files import VERSION
-from hexhub.formats.crypto import signing_key
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S
 from tests.support import generated_upstream
 
@@ -164,24 +163,19 @@ def main() -> None:
         [[f"r{turn}_app{app}_dep{number}" for number in range(100)] for app in range(4)]
         for turn in range(options.rounds + 1)
     )
-    key = signing_key.generate()
     names = [name for projects in (warm_up, *rounds) for project in projects for name in project]
-    files = upstream_files.build(names, (), key)
+    files = upstream_files.build(names, ())
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
-        (folder / "upstream.pem").write_bytes(signing_key.public_key_pem(key))
-        url = stack.enter_context(generated_upstream.serving_files(files, delay_s=0.05)).url
+        upstream = stack.enter_context(generated_upstream.serving_files(files, delay_s=0.05))
+        url = upstream.url
         direct = Server([url], [])
-        bare = stack.enter_context(bare_proxy.serving(url, key.public_key(), folder / "bare"))
+        bare = stack.enter_context(bare_proxy.serving(url, folder / "bare"))
         servers = {
             "nginx `proxy_cache`": stack.enter_context(caching_nginx(url, folder / "nginx")),
             BARE: Server([bare.url], [bare.pid]),
         }
-        settings = {
-            "UPSTREAM_ENABLED": "true",
-            "UPSTREAM_URL": url,
-            "UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem"),
-        }
+        settings = upstream.settings
         for count in options.nodes:
             label = "one node" if count == 1 else f"{count} nodes"
             servers[label] = stack.enter_context(hub(folder / label, count, settings))

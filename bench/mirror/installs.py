@@ -25,7 +25,6 @@ from pathlib import Path
 from statistics import median
 
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
-from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from bench.mirror import bare_proxy
 from bench.support import nodes, tables, upstream_files
@@ -36,7 +35,6 @@ from hexhub.mirror.client.settings import UpstreamSettings
 from tests.end_to_end.support import balancers
 from tests.ports import free_port
 from tests.support import generated_upstream
-from tests.support.chained_upstream import HEADER as FRESHNESS
 from tests.support.generated_upstream import GeneratedUpstream
 
 Project = Sequence[str]
@@ -60,12 +58,8 @@ async def install(
     connections: int,
     files: Mapping[str, bytes],
     headers: Mapping[str, str] | None = None,
-    freshness: dict[str, str] | None = None,
 ) -> bool:
-    """Fetch a project's dependencies as Hex does. Return whether every response was correct.
-
-    `freshness` receives the freshness headers by path.
-    """
+    """Fetch a project's dependencies as Hex does. Return whether every response was correct."""
     async with ClientSession(
         connector=TCPConnector(limit=connections),
         timeout=ClientTimeout(sock_read=HEX_TIMEOUT_S),
@@ -79,8 +73,6 @@ async def install(
                     body = await response.read()
             except (ClientError, TimeoutError):
                 return False
-            if freshness is not None and FRESHNESS in response.headers:
-                freshness[path] = response.headers[FRESHNESS]
             resigned = url.endswith("/repo") and path.startswith("/packages/")
             return response.status == 200 and (resigned or body == files[path])
 
@@ -112,7 +104,7 @@ class Deployment:
         self._files = files
         self._delay_s = upstream.configure()["delay_s"]
         self._stack = ExitStack()
-        shared = {**settings, "UPSTREAM_ENABLED": "true", "UPSTREAM_URL": upstream.url}
+        shared = {**upstream.settings, **settings}
         self._settings = (
             [shared] if count == 1 else [shared | each for each in cluster_settings(count)]
         )
@@ -222,11 +214,11 @@ def first_installs(hub: Deployment) -> None:
     hub.run(hub.url, [FLAGGED])
 
 
-def bare_installs(hub: Deployment, key: RSAPublicKey, folder: Path) -> list[tuple[str, ...]]:
+def bare_installs(hub: Deployment, folder: Path) -> list[tuple[str, ...]]:
     """Measure four first installs through the bare proxy, with and without a node's limit."""
     upstream, projects, rows = hub.upstream.url, BY_CONNECTIONS[32][1:5], []
     for limit in (0, UpstreamSettings(urls={}).connections):
-        with bare_proxy.serving(upstream, key, folder / f"bare-{limit}", limit) as proxy:
+        with bare_proxy.serving(upstream, folder / f"bare-{limit}", limit) as proxy:
             rounds = [
                 (hub.run(proxy.url, projects, 32), hub.run(upstream, projects, 32))
                 for _ in range(BARE_ROUNDS)
@@ -313,7 +305,11 @@ def main() -> None:
     if shutil.which("haproxy") is None and options.nodes != [1]:
         sys.exit("haproxy is not installed; install it, or use --nodes 1")
     key = signing_key.generate()
-    files = upstream_files.build([name for each in PROJECTS for name in each], WITH_ADVISORY, key)
+    files = upstream_files.build(
+        [name for each in PROJECTS for name in each],
+        WITH_ADVISORY,
+        key if options.checkout else None,
+    )
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         public_key = folder / "upstream.pem"
@@ -331,7 +327,7 @@ def main() -> None:
             stack.callback(hub.stop)
             hub.start()
             first_installs(hub)
-        bare = bare_installs(hubs[0], key.public_key(), folder)
+        bare = bare_installs(hubs[0], folder)
         pause(hubs)
         for hub in hubs:
             cached_installs(hub)

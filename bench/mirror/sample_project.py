@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
-from bench.support.upstream_files import LISTED, PUBLISHED, build_lists
+from bench.support.upstream_files import LISTED, PUBLISHED, build_lists, seal
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository import registry as wire
@@ -126,7 +126,9 @@ class Project:
 
     def _publish(self, package: wire.RegistryPackage, entry: wire.VersionsEntry) -> None:
         self._packages[package.name], self.entries[package.name] = package, entry
-        self.files[f"/packages/{package.name}"] = wire.seal(wire.encode_package(package), self._key)
+        self.files[f"/packages/{package.name}"] = seal(
+            "/packages/", wire.encode_package(package), self._key
+        )
 
     def updated(self) -> Project:
         """Return this project after new releases of its dependencies."""

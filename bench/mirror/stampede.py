@@ -178,7 +178,9 @@ def main() -> None:
     ]
     builds = [projects[number % len(projects)] for number in range(options.builds)]
     key, count = signing_key.generate(), len(STAGES) * PACKAGES * len(projects)
-    files = upstream_files.build([name for each in projects for name in each], (), key)
+    files = upstream_files.build(
+        [name for each in projects for name in each], (), key if options.checkout else None
+    )
     delay_s = options.delay_ms / 1000
     with tempfile.TemporaryDirectory(prefix="hexhub-bench-") as name, ExitStack() as stack:
         folder = Path(name)

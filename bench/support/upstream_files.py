@@ -11,7 +11,8 @@ from zlib import crc32
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
 from hexhub.formats.packages import tarball
-from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository import envelope, registry as wire
+from scripts.signing_chain import SigningChain
 from tests.support import packages
 
 LISTED = 25_000
@@ -22,8 +23,13 @@ PUBLISHED = datetime(2024, 1, 1, tzinfo=UTC)
 TARBALL_SIZE = 20_000
 
 
+def seal(path: str, payload: bytes, rsa_key: RSAPrivateKey | None) -> bytes:
+    """Sign with the mock's key chain. Clients before Hex 2.8, and hubs before 0.13.0, need a key."""
+    return SigningChain().seal(path, payload, envelope.sign(payload, rsa_key) if rsa_key else None)
+
+
 def build(
-    names: Sequence[str], with_advisory: Collection[str], key: RSAPrivateKey
+    names: Sequence[str], with_advisory: Collection[str], key: RSAPrivateKey | None = None
 ) -> dict[str, bytes]:
     """Return the upstream's files by path. The lists also name packages that have no files."""
     rng, files = random.Random(1), {}
@@ -47,7 +53,7 @@ def build(
         inner, outer = tarball.read_metadata(body).inner_checksum, hashlib.sha256(body).digest()
         releases.append(wire.RegistryRelease(VERSION, inner, outer, published_at=PUBLISHED))
         package = wire.RegistryPackage(name, "hexpm", tuple(releases), (advisory,) * flagged)
-        files[f"/packages/{name}"] = wire.seal(wire.encode_package(package), key)
+        files[f"/packages/{name}"] = seal("/packages/", wire.encode_package(package), key)
     entries = [
         wire.VersionsEntry(name, (*OLDER, VERSION), with_advisories=(0,) * (name in with_advisory))
         for name in names
@@ -56,7 +62,7 @@ def build(
 
 
 def build_lists(
-    listed: Sequence[wire.VersionsEntry], key: RSAPrivateKey, others: int = LISTED
+    listed: Sequence[wire.VersionsEntry], key: RSAPrivateKey | None, others: int = LISTED
 ) -> dict[str, bytes]:
     """Return `/names` and `/versions` with these packages, and with others that have no files."""
     rng, files, entries = random.Random(1), {}, list(listed)
@@ -70,6 +76,6 @@ def build_lists(
         )
         for entry in entries
     )
-    files["/names"] = wire.seal(wire.encode_names("hexpm", dated), key)
-    files["/versions"] = wire.seal(wire.encode_versions("hexpm", entries), key)
+    files["/names"] = seal("/names", wire.encode_names("hexpm", dated), key)
+    files["/versions"] = seal("/versions", wire.encode_versions("hexpm", entries), key)
     return files

@@ -157,7 +157,7 @@ groups:
       - alert: HexHubUpstreamSignatureFailure
         expr: hexhub_upstream_signature_failures{job="hexhub"} > 0
         labels: {severity: page}
-        annotations: {summary: "The upstream {{ $labels.upstream }} has a bad signature, so new releases and advisories do not arrive: run hexhub doctor, and set HEXHUB_UPSTREAM_VERIFY=tls if hex.pm has ended its RSA signature"}
+        annotations: {summary: "The upstream {{ $labels.upstream }} has a bad signature, so new releases and advisories do not arrive: run hexhub doctor, which names the failed check"}
       - alert: HexHubBackupOld
         expr: time() - max without (instance, pod, service) (hexhub_backup_last_success_timestamp_seconds{job="hexhub"}) > 172800
         for: 10m

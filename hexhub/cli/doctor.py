@@ -26,6 +26,7 @@ from hexhub.cli.diagnostics.finding_text import address_fix, describe_condition,
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.framework.targets import ONE_NODE, THIS_CLUSTER
+from hexhub.cli.server import key_chain_check
 from hexhub.monitoring.findings import conditions
 from hexhub.monitoring.findings.backups import NOT_SCHEDULED
 from hexhub.monitoring.findings.finding import Finding
@@ -73,7 +74,11 @@ def _check_all(options: Options, skipped: set[str]) -> Iterator[Finding]:
     yield from checks_network.check_bucket(config)
     if not any(each.about == "mail" for each in found):  # one more failed login risks a ban
         yield from checks_network.check_smtp(config)
-    yield from checks_network.check_upstream(config)
+    yield from (upstream := list(checks_network.check_upstream(config)))
+    # The node has reported its own failures, and an outage needs no second finding.
+    is_reported = any(each.about == key_chain_check.ABOUT and each.level == "bad" for each in found)
+    if not is_reported and not any(each.cause == "upstream_outage" for each in upstream):
+        yield from key_chain_check.check_key_chain(config)
 
 
 @click.group(invoke_without_command=True, cls=CommandGroup, target=THIS_CLUSTER)

@@ -85,6 +85,10 @@ def load(
         if name == "mirror_quota" and (problem := digit_groups.find_quota_problem(found.text)):
             warnings.append(f"{found.label}: {problem}")
         files += [found.file] if found.file else []
+    if known["upstream_verify"] == "tls":
+        warnings.append(
+            "HEXHUB_UPSTREAM_VERIFY=tls now means signature: unset it once every member is upgraded"
+        )
     config = Config(
         sources=MappingProxyType(origins), files=tuple(files), warnings=tuple(warnings), **known
     )
@@ -102,7 +106,7 @@ def _has_closed_upstream(config: Config) -> bool:
     if not config.upstream_enabled or config.upstream_auth_key is None:
         return False
     if config.upstream_public_key_file is None:
-        return config.upstream_key_unknown
+        return config.upstream_key_unknown or config.upstream_root_keys_file is not None
     from hexhub.mirror.signatures import verification  # slow to import
 
     try:
@@ -148,6 +152,8 @@ def _check(config: Config) -> None:
         _check_test_mode(config)
     if (config.tls_cert is None) != (config.tls_key is None):
         raise CannotStart("TLS_CERT and TLS_KEY must be set together")
+    if config.upstream_root_threshold and config.upstream_root_keys_file is None:
+        raise CannotStart("HEXHUB_UPSTREAM_ROOT_THRESHOLD needs HEXHUB_UPSTREAM_ROOT_KEYS_FILE")
     administrator = (config.admin_user, config.admin_email, config.admin_password)
     if any(administrator) and not all(administrator):
         raise CannotStart(

@@ -20,6 +20,7 @@ from hexhub.config import values as v
 from hexhub.config.values import Network, Secret
 from hexhub.formats.configuration.rate_limits import RateLimits
 from hexhub.formats.configuration.s3_url import S3Url
+from hexhub.formats.configuration.upstream_options import VerifyMode
 from hexhub.formats.network import ip_addresses
 from hexhub.formats.text.spelling import suggestion
 
@@ -921,11 +922,29 @@ class Config:
     upstream_public_key_file: Path | None = _setting(
         v.path, None, "Upstream public key (PEM)", scope="cluster", shown="the built-in hex.pm key"
     )
-    upstream_verify: Literal["signature", "tls"] = _setting(
-        v.Choice("signature", "tls"),
+    upstream_root_keys_file: Path | None = _setting(
+        v.path,
+        None,
+        "Root keys of the upstream's key chain (PEM keys in one file). With them, "
+        "UPSTREAM_PUBLIC_KEY_FILE only identifies the upstream",
+        scope="cluster",
+        shown="hex.pm's root keys, for an upstream with hex.pm's public key",
+        bare=False,
+    )
+    upstream_root_threshold: int | None = _setting(
+        v.number(1, 16),
+        None,
+        "How many keys of HEXHUB_UPSTREAM_ROOT_KEYS_FILE must sign the intermediate key list",
+        scope="cluster",
+        shown="more than half",
+        bare=False,
+    )
+    upstream_verify: VerifyMode | Literal["tls"] = _setting(
+        v.Choice("signature", "no-freshness", "rsa", "tls"),
         "signature",
-        "With tls, registry files of the public upstream and of hex.pm organizations are admitted "
-        "without a valid RSA signature if they arrive over HTTPS",
+        "How an upstream with root keys is verified: signature checks the key chain and the "
+        "freshness header, no-freshness omits the header, and rsa checks only the RSA signature. "
+        "tls means signature",
         scope="cluster",
         bare=False,
         live=True,
@@ -1033,13 +1052,19 @@ class Config:
         return ip_addresses.is_loopback(self.host)
 
     @property
+    def verify_mode(self) -> VerifyMode:
+        """A member of 0.12.0 needs `tls` after hex.pm's RSA signature ends, so it stays valid."""
+        return "signature" if self.upstream_verify == "tls" else self.upstream_verify
+
+    @property
     def upstream_key_unknown(self) -> bool:
-        """Whether UPSTREAM_URL is not hex.pm and no public key is configured for it.
+        """Whether UPSTREAM_URL is not hex.pm and no key is configured for it.
 
         An explicit UPSTREAM_REPO_URL is exempt: it may be a plain mirror with hex.pm's signatures.
         """
         return (
             self.upstream_public_key_file is None
+            and self.upstream_root_keys_file is None
             and self.sources["upstream_repo_url"] == "default"
             and not is_hexpm(self.upstream_url)
         )

@@ -17,7 +17,6 @@ from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.fetch_coordinator import PeerHandlers
 from hexhub.mirror.cache.file_cache import FileCache
-from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.offline_fill import OfflineFill
 from hexhub.mirror.cache.quota import Quota
@@ -43,11 +42,13 @@ from hexhub.mirror.read_ahead.toolchains import ToolchainReadAhead
 from hexhub.mirror.read_ahead.triggers import ReadAhead
 from hexhub.mirror.registry.access_probe import AccessProbe
 from hexhub.mirror.registry.fact_store import FactStore
+from hexhub.mirror.registry.header_relay import HeaderRelay
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.package_refresher import PackageRefresher
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.signature_retries import SignatureRetries
 from hexhub.mirror.registry.transparent_use import TransparentUse
+from hexhub.mirror.registry.unconfirmed_files import UnconfirmedFiles
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.offline import OfflineRegistry
 from hexhub.mirror.releases.release_status import ReleaseStatuses
@@ -83,6 +84,7 @@ def build_mirror(
     on_confirmed: Callable[[datetime], None],
 ) -> Mirror:
     """Send no request. The callbacks receive each changed file's key, and each poll's time."""
+    trust.connect(upstream.fetch_key_list, clock, store)
     index = CacheIndex(
         store,
         clock,
@@ -98,11 +100,13 @@ def build_mirror(
     marker = folder / f"{upstream.name}.is-hub"
     detection = HubDetection(upstream, marker, has_own_key=not trust.has_hexpm_key)
     mode = CompleteMode(upstream, index, detection)
-    relay = HeaderRelay(upstream, index, cache, coordinator, mode)
+    transparent_use = TransparentUse(store, clock, upstream.name)
 
     files = VerifiedFiles(index, cache, storage, small, facts, detection)
     names = PrivateNames(upstream, index, cache, files)
-    poller = ListPoller(upstream, index, cache, files, mode, on_confirmed)
+    unconfirmed = UnconfirmedFiles(index, cache, files, names, totals)
+    relay = HeaderRelay(upstream, index, cache, coordinator, files, unconfirmed, totals)
+    poller = ListPoller(upstream, index, cache, files, mode, transparent_use, on_confirmed)
     releases = ReleaseStatuses(
         upstream, index, cache, files, poller, names, rules, detection, relay
     )
@@ -188,9 +192,12 @@ def build_mirror(
             index, cache, files, releases, policies.of, DeferredLists(index, installers)
         ),
         imported=ImportedMirror(index, cache, totals, offline_fill, imported, imported_coverage),
-        signature_retries=SignatureRetries(cache, policies.of),
+        signature_retries=SignatureRetries(
+            index, cache, policies.of, unconfirmed, totals, coordinator
+        ),
+        unconfirmed=unconfirmed,
         prefetched=prefetched,
-        transparent_use=TransparentUse(store, clock, upstream.name),
+        transparent_use=transparent_use,
         eviction=eviction,
         access_probe=AccessProbe(upstream, index),
         read_ahead=read_ahead,
@@ -198,12 +205,14 @@ def build_mirror(
             index, totals, mode, poller, coverage, fill, queue, coordinator, clock
         ),
         _queue=queue,
-        _relay=relay,
+        relay=relay,
         _storage=storage,
         _tarballs=TarballDownloads(
             upstream, index, cache, files, names, releases, verdicts, detection
         ),
     )
+    if trust.updates is not None:
+        trust.updates.watchers.append(mirror.apply_trust)
     coordinator.serve(
         PeerHandlers(
             mirror.fetch_for_peer,

@@ -29,7 +29,6 @@ from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.fetch_coordinator import FetchRequest, ValidatedFile
 from hexhub.mirror.cache.file_cache import FileCache
-from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.inventory import Inventory
 from hexhub.mirror.cache.offline_fill import OfflineFill
 from hexhub.mirror.cache.policies import CacheResult
@@ -46,14 +45,15 @@ from hexhub.mirror.eviction import Eviction
 from hexhub.mirror.lag import Lag, LaggingFile
 from hexhub.mirror.path_policies import PathPolicies
 from hexhub.mirror.read_ahead.triggers import ReadAhead
-from hexhub.mirror.registry import key_lists
 from hexhub.mirror.registry.access_probe import AccessProbe
 from hexhub.mirror.registry.fact_store import FactStore
+from hexhub.mirror.registry.header_relay import HeaderRelay
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.package_refresher import PackageRefresher
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.signature_retries import SignatureRetries
 from hexhub.mirror.registry.transparent_use import TransparentUse
+from hexhub.mirror.registry.unconfirmed_files import UnconfirmedFiles
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.offline import OfflineRegistry
 from hexhub.mirror.releases.release_status import ReleaseStatuses
@@ -133,6 +133,8 @@ class Mirror:
     imports: CacheImport
     imported: ImportedMirror
     signature_retries: SignatureRetries
+    unconfirmed: UnconfirmedFiles
+    relay: HeaderRelay
     prefetched: PrefetchedFiles
     transparent_use: TransparentUse
     eviction: Eviction
@@ -140,7 +142,6 @@ class Mirror:
     read_ahead: ReadAhead
     complete: CompleteMirror
     _queue: DownloadQueue
-    _relay: HeaderRelay
     _storage: Storage
     _tarballs: TarballDownloads
 
@@ -179,19 +180,21 @@ class Mirror:
         if self.upstream.settings.paused and not settings.paused:
             self.cache.failures.clear_errors()
         self.upstream.adjust(settings)
-        if settings.wants_tls != self.trust.wants_tls:
-            self.trust.wants_tls = settings.wants_tls
-            self.index.changes += 1
-            self.cache.failures.clear_errors()
-            self.releases.clear_failure()
-            self.signature_retries.wake.set()
+        if settings.verify != self.trust.mode:
+            self.trust.mode = settings.verify
+            self.apply_trust()
+
+    def apply_trust(self) -> None:
+        """Reconsider the failures and the relayed responses, after new key lists or a new mode."""
+        self.index.on_change(self.index.key(resource_path.SIGNING_KEYS))
+        self.cache.failures.clear_errors()
+        self.releases.clear_failure()
+        self.signature_retries.wake.set()
 
     # The registry
 
     async def relayed(self, path: str) -> CacheResult:
-        """Return a registry file or a key list as the upstream sent it, with its headers."""
-        if path in resource_path.KEY_LISTS:
-            return await key_lists.get(self._relay, self.index, path)
+        """Return a registry file as the upstream sent it, with its freshness header."""
         if path.startswith("packages/"):
             return await self.releases.signed_file(path.removeprefix("packages/"))
 
@@ -199,9 +202,17 @@ class Mirror:
             if copy.row.admission is None:  # the key may have changed since it was cached
                 await self.verified.read_list(copy.row)
 
-        return (
-            await self.cache.read(lambda: self._relay.get(path, self.verified.listing), verify)
-        )[0]
+        return (await self.cache.read(lambda: self.relay.get(path, self.verified.listing), verify))[
+            0
+        ]
+
+    async def transparent_until(self) -> datetime | None:
+        """In an outage, return when the transparent mirror's verifying clients begin to fail."""
+        upstream = self.upstream
+        is_down = upstream.settings.offline or upstream.circuit.state != "closed"
+        if (is_down or self.poller.is_failing) and self.poller.renews_headers:
+            return await self.relay.first_expiry()
+        return None
 
     async def listing(self, path: str) -> CacheResult:
         """Return the upstream's signed `names` or `versions`, fetching and caching it if needed."""
@@ -367,6 +378,7 @@ class Mirror:
         self.names.close()
         self.search.close()
         await self.cache.close()
+        await self.trust.close()
         await self.facts.close()
         await self.totals.close()
         await self.index.close()

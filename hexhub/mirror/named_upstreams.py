@@ -77,6 +77,10 @@ class OpenUpstream:
 class Services(Protocol):
     """Builds clients and mirrors that are connected to the node's storage and cluster."""
 
+    @property
+    def clock(self) -> Clock:
+        """The node's clock."""
+
     def open_upstream(self, settings: UpstreamSettings) -> Upstream:
         """Create an HTTP client."""
 
@@ -233,7 +237,11 @@ class NamedUpstreams:
     ) -> repository_check.Outcome:
         trust = self._trust.of_named(row)
         async with self.connect(row.name, row.url, key) as upstream:
-            return await repository_check.run(upstream, trust, packages)
+            trust.connect(upstream.fetch_key_list, self._services.clock, self._store)
+            try:
+                return await repository_check.run(upstream, trust, packages)
+            finally:
+                await trust.close()
 
     async def _can_download(self, name: str, package: str) -> bool:
         if (found := self.get(name)) is None:

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from hexhub.errors import NotFound
 from hexhub.formats.repository import resource_path
 from hexhub.mirror.cache.policies import CachePolicy
-from hexhub.mirror.registry import key_lists
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.toolchains.builds import Builds
@@ -50,6 +49,4 @@ class PathPolicies:
         if path.startswith("api/"):
             self.names.require_public(path.removeprefix("api/packages/").partition("/")[0])
             return self.verified.document
-        if path in resource_path.KEY_LISTS:
-            return key_lists.POLICY
         return await self.of(path)

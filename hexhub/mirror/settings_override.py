@@ -110,5 +110,5 @@ def _with_limits(settings: UpstreamSettings, source: UpstreamSettings) -> Upstre
         polling=source.polling,
         read_ahead=source.read_ahead,
         complete=source.complete and settings.name == PUBLIC,
-        wants_tls=source.wants_tls,
+        verify=source.verify,
     )

@@ -24,8 +24,8 @@ class RetainedFlags(Value, kw_only=True):
 class FileAdmission(Value, kw_only=True):
     """How a registry file was verified. A tarball has the admission of the entry with its checksum.
 
-    `key` is the fingerprint of the upstream's configured key. With `tls_only`, the file had no valid
-    signature, and was admitted because it arrived over HTTPS.
+    `key` is the fingerprint of the upstream's RSA key, which only identifies an upstream with root
+    keys. With `tls_only`, a release before 0.13.0 admitted the file because it arrived over HTTPS.
     """
 
     key: str
@@ -67,6 +67,8 @@ class CachedFile(Record, kw_only=True):
     records a use clears it. An entry has a `summary`, unless it has advisories or precedes 0.10.0.
     `is_transferred` marks a file from a complete mirror's export, whose import is no request. With
     `read_ahead_at`, it replaces `is_fill` while the hub is offline.
+    A registry file that the key chain verified has its `signer`, a key ID, and the `payload_hash`
+    that its freshness headers sign.
     """
 
     path: str
@@ -91,6 +93,8 @@ class CachedFile(Record, kw_only=True):
     is_fill: bool = False
     is_transferred: bool = False
     summary: EntrySummary | None = None
+    signer: str | None = None
+    payload_hash: bytes | None = None
 
 
 @schema.table("kept_uses", key=("path",))

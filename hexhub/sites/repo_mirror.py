@@ -62,8 +62,7 @@ def _etag_suffix(headers: dict[str, str]) -> str:
 
 async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """`names`, `versions` or `packages/NAME` as the upstream signed it."""
-    if client_workarounds.is_hex(call.user_agent):
-        mirror.transparent_use.record()
+    mirror.transparent_use.record(is_mix=client_workarounds.is_hex(call.user_agent))
     stamp = _stamp(call, mirror, _name(path), path, headers_path(path), resource_path.SIGNING_KEYS)
     with _reading_ahead(call, mirror, path):
         response = await _serve(
@@ -86,7 +85,9 @@ def _reading_ahead(call: Call, mirror: Mirror, path: str) -> Iterator[None]:
 
 async def key_list(call: Call, mirror: Mirror, path: str) -> StreamResponse:
     """Serve a key list. No shared cache may store it, because the API has the same paths."""
-    return await _serve(call, mirror, lambda: mirror.relayed(path), "private", REVALIDATE)
+    body = await mirror.relay.key_list(path)
+    headers = {"Content-Type": OCTETS, "Cache-Control": f"private, {REVALIDATE}"}
+    return Response(body=body, headers=headers)
 
 
 async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
@@ -203,9 +204,10 @@ def _stamp(call: Call, mirror: Mirror, package: str, *paths: str) -> Stamp:
 def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:
     """Note the use of a mirrored file, and let the response cache serve it while it is fresh."""
     mirror.poller.note_use(copy.row.path)
-    if copy.state == "stale" and mirror.signature_failures.hides_changes(copy.row.path):
+    failures = mirror.signature_failures
+    if copy.state == "stale" and failures.hides_changes(copy.row.path):
         # Otherwise, a client that needs a new release reports only an unknown version.
-        text = f"{copy.row.path} is outdated, because {mirror.trust.failure()}"
+        text = f"{copy.row.path} is outdated, because {failures.error(copy.row.path)}"
         call.message = responses.quoted_message(text)
     if copy.state != "hit" and not copy.failed:
         return

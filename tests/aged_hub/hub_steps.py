@@ -162,6 +162,8 @@ async def change_mirror(site: Site) -> None:
     facts = {"package": MIRRORED, "version": "1.3.0", "flags": [{"id": "GHSA-1", "seen_at": at}]}
     await site.operator("POST", "/mirror/facts", {"facts": [facts]}, writes=False)
     assert site.count(s.ReleaseFacts)
+    lists = {"key_lists": {"intermediate": "", "signing": ""}}  # this upstream has a single key
+    await site.operator("POST", "/mirror/key-lists", lists, writes=False)
     exported = {"advisories": [aged.advisory("EXPORTED-1", "jason", fixed="2.0.0")]}
     await site.operator("POST", "/mirror/advisories", exported)
     transfer = {"id": "a1", "name": "mirror.tar", "created_at": at, "batches": 1}

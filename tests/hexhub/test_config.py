@@ -352,6 +352,8 @@ def test_the_example_file_lists_every_setting_with_its_default(tmp_path: Path) -
     assert {each.name.removeprefix("HEXHUB_") for each in describe(configured())} == {
         "UPSTREAM_PUBLIC_KEY_FILE"
         if name == "UPSTREAM_PUBLIC_KEY"
+        else "UPSTREAM_ROOT_KEYS_FILE"
+        if name == "UPSTREAM_ROOT_KEYS"
         else "SIGNING_KEY_FILE"
         if name == "SIGNING_KEY"
         else "LOG_FILE"

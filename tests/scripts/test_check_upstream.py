@@ -9,10 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from hexhub.formats.crypto import signing_key
-from scripts import temporary_clients, temporary_hub, upstream_checks
+from scripts import check_upstream, temporary_clients, temporary_hub, upstream_checks
 from tests import programs
 from tests.end_to_end.support import hex_clients, rebar3
 from tests.end_to_end.support.clean import Builds, Machine
+from tests.support.chained_upstream import Phase, serving_on_thread
 from tests.support.node import ROOT
 from tests.support.packages import rebar3_project, tarball
 from tests.support.source_registry import KEY, PEM, Registry
@@ -149,8 +150,17 @@ def test_files_from_elsewhere_do_not_pass(statuses, locked, reason):
 
 
 def test_the_hub_inherits_the_verification_setting_but_no_storage(monkeypatch, tmp_path):
-    monkeypatch.setenv("HEXHUB_UPSTREAM_VERIFY", "tls")
+    monkeypatch.setenv("HEXHUB_UPSTREAM_VERIFY", "no-freshness")
     monkeypatch.setenv("HEXHUB_S3_BUCKET", "production")
     environment = temporary_hub.build_environment(tmp_path, {})
-    assert environment["HEXHUB_UPSTREAM_VERIFY"] == "tls"
+    assert environment["HEXHUB_UPSTREAM_VERIFY"] == "no-freshness"
     assert "HEXHUB_S3_BUCKET" not in environment
+
+
+def test_the_key_chain_needs_no_client_and_names_a_failed_check(tmp_path):
+    with serving_on_thread(tls=False) as upstream:
+        upstream.publish("pine", "1.0.0")
+        assert check_upstream.check_chain(upstream.environment(tmp_path)).startswith("passed")
+        upstream.enter(Phase.RSA_ONLY)
+        result = check_upstream.check_chain(upstream.environment(tmp_path))
+    assert re.fullmatch(r"FAILED: .*key_list_unavailable.*key ID.*local time.*", result)

@@ -45,9 +45,9 @@ def distant_bucket(folder):
 
 @contextmanager
 def running(folder, upstream, *, count=1, storage="s3", root=ROOT, **settings):
-    """Yield the nodes of a hub whose fill has just begun. It accepts the upstream's files by TLS."""
+    """Yield the nodes of a hub whose fill has just begun."""
     folder.mkdir(exist_ok=True)
-    settings = upstream.tls_settings | {"HEXHUB_UPSTREAM_VERIFY": "tls"} | settings
+    settings = upstream.tls_settings | settings
     with ExitStack() as stack:
         if storage == "s3":
             settings |= stack.enter_context(distant_bucket(folder / "minio"))

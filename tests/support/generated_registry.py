@@ -7,6 +7,7 @@ lower numbers at first, so those are the popular ones. Most have about ten relea
 import gzip
 import random
 import tarfile
+import time
 import zlib
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -15,7 +16,7 @@ from hashlib import sha256, sha512
 
 from hexhub.formats.repository import envelope, registry as wire
 from hexhub.formats.repository.registry_values import Severity
-from tests.support.chained_upstream import field
+from scripts.signing_chain import DAY_S, SigningChain
 
 FIRST_RELEASE = datetime(2021, 1, 1, tzinfo=UTC)
 REQUIREMENT = "~> 1.0"
@@ -122,11 +123,18 @@ def _toolchain_files():
 
 
 class Registry:
-    """A `plain` one has no advisory, other license or toolchain. `large` counts `LARGE`'s releases."""
+    """A `plain` one has no advisory, other license or toolchain. `large` counts `LARGE`'s releases.
 
-    def __init__(self, key, count, *, plain, large, repository="hexpm"):
+    `hexpm` signs with the key chain, and also with the RSA key if it `has_rsa`. Any other
+    repository has only that key.
+    """
+
+    def __init__(self, key, count, *, plain, large, repository="hexpm", has_rsa=False):
         self._repository = repository
-        self._key, self._signed, self._has_rsa = key, {}, True
+        self._key, self._signed, self._has_rsa = key, {}, has_rsa
+        self.ahead_s, self.chain = 0, None
+        if repository == "hexpm":  # many tests advance only the clocks of their hubs
+            self.chain = SigningChain(lambda: time.time() + self.ahead_s, 50 * DAY_S, 50 * DAY_S)
         self._replaced_at = {}
         self.fixed = {} if plain else _toolchain_files()
         """Files that take precedence over the generated ones."""
@@ -194,25 +202,32 @@ class Registry:
         self._has_rsa = False
         self._signed.clear()
 
+    def replace_key(self, tier, step):
+        self.chain.replace_key(getattr(self.chain, tier), step)
+        self._signed.clear()
+
     def file(self, path):
         if path in self.fixed:
             return self.fixed[path]
         kind, _, rest = path.partition("/")
+        if kind == "keys":
+            return self.chain and self.chain.key_list(path)
         if kind == "tarballs":
             name, _, version = rest.removesuffix(".tar").partition("-")
             release = self.releases.get(name, {}).get(version)
             return release and _tarball(name, version, release)[1]
         if path not in self._signed:
             if kind == "packages" and rest in self.releases:
-                self._signed[path] = self._seal(self._entry(rest))
+                self._signed[path] = self._seal(path, self._entry(rest))
             elif path in ("names", "versions"):
-                self._signed[path] = self._seal(self._list(path))
+                self._signed[path] = self._seal(path, self._list(path))
         return self._signed.get(path)
 
-    def _seal(self, payload):
-        """The drafts of hex.pm's specification replace the RSA signature with zeros."""
-        signature = envelope.sign(payload, self._key) if self._has_rsa else bytes(256)
-        return gzip.compress(field(1, payload) + field(2, signature), 1, mtime=0)
+    def _seal(self, path, payload):
+        if self.chain is None:
+            return envelope.seal(payload, self._key)
+        rsa_signature = envelope.sign(payload, self._key) if self._has_rsa else None
+        return self.chain.seal(path, payload, rsa_signature)
 
     def _entry(self, name):
         releases = []

@@ -9,11 +9,11 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 import zlib
 from collections import Counter
 from contextlib import contextmanager
+from functools import lru_cache
 from pathlib import Path
 
 import msgpack
@@ -22,12 +22,13 @@ from aiohttp import web
 
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.crypto import signing_key
-from tests.support.chained_upstream import HEADER, create_tls_context
+from scripts.signing_chain import HEADER, purpose_of, root_settings
+from tests.support.chained_upstream import create_tls_context
 from tests.support.generated_registry import NEWEST_INSTALLERS, Registry
+from tests.support.hex_upstream import payload_of
 
 ROOT = Path(__file__).resolve().parents[2]
 CONTROL = "/control/"
-FRESHNESS_SIZE = 200
 OPTIONS = {
     "status": 200,
     "delay_s": 0,
@@ -38,12 +39,6 @@ OPTIONS = {
 }
 
 
-def is_issued_since(header, path, since):
-    """Whether the mock issued a freshness header for this path after a monotonic time."""
-    issued, _, rest = header.partition(";")
-    return rest.startswith(f"{path};") and float(issued) >= since
-
-
 class _Server:
     def __init__(self, folder, shape):
         key = signing_key.load_private_key((folder / "private.pem").read_bytes())
@@ -51,12 +46,16 @@ class _Server:
         self._journal.touch()
         for method, *arguments in map(json.loads, self._journal.read_text().splitlines()):
             getattr(self._registry, method)(*arguments)
-        self._options = OPTIONS | {"freshness": not shape["plain"]}
+        self._options = dict(OPTIONS)
         self._installers = 0 if shape["plain"] else NEWEST_INSTALLERS
         self._configured = asyncio.Event()
         self._requests, self._running, self._held = Counter(), Counter(), Counter()
         self._peak, self._tarballs, self._idle = {}, 0, set()
         self.builds_host = None
+        # A signature for each response would take the CPU time that a benchmark measures.
+        self._sign_header = lru_cache(50_000)(
+            lambda body, signers: self._registry.chain.header(payload_of(body))
+        )
 
     def configure(self, **options):
         self._options |= options
@@ -70,8 +69,14 @@ class _Server:
             print(json.dumps([method, *arguments]), file=journal)
         return result
 
+    def set_clock(self, ahead_s):
+        self._registry.ahead_s = ahead_s
+        self._sign_header.cache_clear()
+
     def add_files(self, files):
         self._registry.fixed |= {path[1:]: body for path, body in files.items()}
+        for path in filter(purpose_of, files):
+            self._sign_header(files[path], tuple(self._registry.chain.freshness.signers))
 
     def refuse_builds(self, is_refusing):
         self.builds_host.refuse(is_refusing)
@@ -115,9 +120,9 @@ class _Server:
         if (body := self._registry.file(path)) is None:
             return web.Response(status=404)
         headers = {"ETag": f'"{zlib.crc32(body):x}-{len(body):x}"'}
-        if self._options["freshness"] and kind in ("packages", "names", "versions"):
-            # Mirrors do not decode the header, so the mock spends no CPU time on a signature.
-            headers[HEADER] = f"{time.monotonic()};/{path};".ljust(FRESHNESS_SIZE, "A")
+        if self._registry.chain and purpose_of(path):
+            signers = tuple(self._registry.chain.freshness.signers)
+            headers[HEADER] = self._sign_header(body, signers)
         if request.headers.get("If-None-Match") == headers["ETag"]:
             return web.Response(status=304, headers=headers)
         return web.Response(body=body, headers=headers)
@@ -197,6 +202,7 @@ class GeneratedUpstream:
             "UPSTREAM_URL": self.url,
             "UPSTREAM_PUBLIC_KEY_FILE": str(folder / "public.pem"),
             "HEXHUB_README_PICTURES": "false",
+            **root_settings(folder),
         }
         self.tls_settings = self.settings | {
             "UPSTREAM_URL": f"https://127.0.0.1:{tls_port}",
@@ -217,7 +223,7 @@ class GeneratedUpstream:
         Every response has the `status` and takes `delay_s`. With `handshakes`, a connection's first
         one takes two more delays, as for TCP and TLS. The `slow_share` of the tarballs start
         `slow_s` later. After `tarballs_max` tarballs in total, requests for more are held until
-        that limit changes. `freshness` selects the freshness header.
+        that limit changes.
         """
         return self._call("configure", **options)
 
@@ -241,8 +247,16 @@ class GeneratedUpstream:
         self._change("add_advisory", name, versions)
 
     def end_rsa_signature(self):
-        """From now on, no registry file has a valid signature."""
+        """From now on, only the key chain signs the registry files."""
         self._change("end_rsa_signature")
+
+    def set_clock(self, ahead):
+        """Sign the key lists and headers this far ahead. They are otherwise valid for 50 days."""
+        self._call("set_clock", ahead_s=ahead.total_seconds())
+
+    def replace_key(self, tier, step):
+        """Perform step 1, 2 or 3 of replacing the `intermediate`, `signing` or `freshness` key."""
+        self._change("replace_key", tier, step)
 
     def add_files(self, files):
         """Add or replace files, by their path with a leading slash. A restart discards them."""
@@ -274,10 +288,10 @@ class GeneratedUpstream:
 
 
 @contextmanager
-def serving(folder, packages, *, plain=False, large=0, repository="hexpm"):
+def serving(folder, packages, *, plain=False, large=0, repository="hexpm", has_rsa=False):
     """Run an upstream on loopback. With an earlier folder, it has the same URL, key and files.
 
-    A `plain` one also sends no freshness header. See `Registry` for the options.
+    See `Registry` for the options.
     """
     folder = folder.absolute()
     if not (folder / "public.pem").exists():
@@ -286,7 +300,13 @@ def serving(folder, packages, *, plain=False, large=0, repository="hexpm"):
         (folder / "private.pem").write_bytes(signing_key.private_key_pem(key))
         (folder / "public.pem").write_bytes(signing_key.public_key_pem(key))
     shape = json.dumps(
-        {"count": packages, "plain": plain, "large": large, "repository": repository}
+        {
+            "count": packages,
+            "plain": plain,
+            "large": large,
+            "repository": repository,
+            "has_rsa": has_rsa,
+        }
     )
     command = [sys.executable, "-m", __name__, str(folder), shape]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}

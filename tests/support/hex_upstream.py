@@ -2,10 +2,12 @@
 
 hex.pm does not rebuild `names` and `versions` for a retirement. `mix hex.registry build` (`vendor`)
 dates a package by its newest tarball, so a withdrawal lowers the date, and it dates no release.
+
+The mock of hex.pm signs with the key chain alone. Any other has only the RSA key.
 """
 
 from collections import Counter
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
@@ -13,18 +15,31 @@ from hashlib import sha256
 from aiohttp.web import Response, Server, ServerRunner, TCPSite
 
 from hexhub.clock import SYSTEM_CLOCK
+from hexhub.errors import Malformed
 from hexhub.formats.packages import tarball
-from hexhub.formats.repository import registry as wire
+from hexhub.formats.repository import envelope, registry as wire
+from scripts.signing_chain import DAY_S, HEADER, SigningChain, purpose_of, root_settings
 from tests.hexhub.packages import docs, package
 from tests.support.source_registry import KEY, PEM
 
 LISTS = ("/names", "/versions")
 
 
+def payload_of(body):
+    """Return a registry file's payload, whoever has signed it."""
+    return envelope.read_unverified(body, size_max=1 << 26)
+
+
 class HexUpstream:
-    def __init__(self, name, vendor):
+    def __init__(self, name, vendor, *, has_rsa=None):
         self.name, self.vendor, self.url = name, vendor, ""
         self.ahead = timedelta()
+        self.chain = None
+        if name == "hexpm" and not vendor:
+            # Many tests advance only the hub's clock.
+            self.chain = SigningChain(lambda: self.now().timestamp(), 50 * DAY_S, 50 * DAY_S)
+        self.has_rsa = self.chain is None if has_rsa is None else has_rsa
+        """Set it for a client before Hex 2.8 on the transparent mirror, or an earlier release."""
         self.files, self.stale, self.statuses = {}, {}, {}
         """`stale` overrides files as a caching proxy does, and `statuses` overrides both."""
         self.outage = None
@@ -37,7 +52,8 @@ class HexUpstream:
 
     def settings(self, folder):
         (folder / "upstream.pem").write_bytes(PEM)
-        return {
+        roots = root_settings(folder) if self.chain else {}
+        return {name.lower(): value for name, value in roots.items()} | {
             "upstream_enabled": "true",
             "upstream_url": self.url,
             "upstream_public_key_file": str(folder / "upstream.pem"),
@@ -89,7 +105,9 @@ class HexUpstream:
 
     def freeze(self, *paths):
         """Keep serving the current content of these files."""
-        self.stale |= {path: self.files[path] for path in paths if path in self.files}
+        self.stale |= {
+            path: body for path in paths if (body := self.files.get(path) or self.content(path))
+        }
 
     def _entry(self, name):
         releases, advisories = [], []
@@ -103,7 +121,12 @@ class HexUpstream:
 
     def sign(self, path, payload):
         """Serve this payload as a registry file."""
-        self.files[path] = wire.seal(payload, KEY)
+        self.files[path] = self.seal(path, payload)
+
+    def seal(self, path, payload):
+        if self.chain is None:
+            return wire.seal(payload, KEY)
+        return self.chain.seal(path, payload, envelope.sign(payload, KEY) if self.has_rsa else None)
 
     def _build(self, name, *, lists=True):
         self.sign(f"/packages/{name}", wire.encode_package(self._entry(name)))
@@ -134,16 +157,25 @@ class HexUpstream:
         return self.file_response(request, request.path)
 
     def content(self, path):
-        return self.stale.get(path) or self.files.get(path)
+        key_list = self.chain.key_list(path) if self.chain else None
+        return self.stale.get(path) or self.files.get(path) or key_list
+
+    def freshness_headers(self, path, body):
+        """As on hex.pm's CDN, a stale copy receives a current header too."""
+        with suppress(Malformed):
+            if self.chain and purpose_of(path):
+                return {HEADER: self.chain.header(payload_of(body))}
+        return {}
 
     def file_response(self, request, path):
         body = self.content(path)
         if body is None or path in self.statuses:
             return Response(status=self.statuses.get(path, 404))
         etag = f'"{sha256(body).hexdigest()}"'
+        headers = self.freshness_headers(path, body)
         if request.headers.get("If-None-Match") == etag:
-            return Response(status=304)
-        return Response(body=body, headers={"ETag": etag})
+            return Response(status=304, headers=headers)
+        return Response(body=body, headers=headers | {"ETag": etag})
 
 
 @asynccontextmanager
@@ -158,5 +190,5 @@ async def listening(upstream, tls_context=None):
         await runner.cleanup()
 
 
-def serving(name="hexpm", *, vendor=False):
-    return listening(HexUpstream(name, vendor))
+def serving(name="hexpm", *, vendor=False, has_rsa=None):
+    return listening(HexUpstream(name, vendor, has_rsa=has_rsa))

@@ -6,10 +6,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from scripts.signing_chain import HEADER, ROOTS
 from tests.support.chained_upstream import (
-    HEADER,
     KEY_LISTS,
-    ChainedUpstream,
     Phase,
     serving_on_thread,
 )
@@ -32,7 +31,7 @@ def client(upstream):
     return VerifyingClient(partial(request, port), upstream.roots, upstream.now)
 
 
-@pytest.mark.parametrize("phase", [Phase.BOTH, Phase.ROTATED, Phase.NO_RSA])
+@pytest.mark.parametrize("phase", [Phase.BOTH, Phase.NO_RSA])
 def test_accepts_every_phase_with_a_chain(upstream, client, phase):
     upstream.add_organization("acme").publish("billing", "1.0.0")
     upstream.enter(phase)
@@ -44,19 +43,16 @@ def test_accepts_every_phase_with_a_chain(upstream, client, phase):
     assert client.request("GET", "/repos/acme/keys/signing").status == 404
 
 
-@pytest.mark.parametrize(
-    "problem", ["is missing", "has expired", "belongs to another file", "has no trusted signature"]
-)
+@pytest.mark.parametrize("problem", ["is missing", "has expired", "has no trusted signature"])
 def test_rejects_a_bad_header_on_304_and_200(upstream, client, problem):
     old = client.fetch(ENTRY)
-    upstream.ahead += timedelta(minutes=61)
+    upstream.ahead += timedelta(hours=25)
     upstream.extra_headers = {
         "is missing": {},
         "has expired": {HEADER: old.header},
-        "belongs to another file": {HEADER: client.fetch("/names").header},
-        "has no trusted signature": {HEADER: ChainedUpstream().freshness_header(old.body)},
+        "has no trusted signature": {HEADER: client.fetch("/names").header},
     }[problem]
-    upstream.lifetime = None
+    upstream.sends_header = False
     with pytest.raises(Rejected, match=f"200 {problem}"):
         client.fetch(ENTRY)
     assert client.retried == [f"{ENTRY}: the header of the 304 {problem}"]
@@ -64,21 +60,21 @@ def test_rejects_a_bad_header_on_304_and_200(upstream, client, problem):
 
 def test_refetches_the_lists_after_a_rotation(upstream, client):
     client.fetch(ENTRY)
-    upstream.enter(Phase.ROTATED)
+    upstream.replace_key("signing")
     assert client.fetch(ENTRY).body == upstream.files[ENTRY]
     assert [upstream.requests[path] for path in KEY_LISTS] == [2, 2]
 
 
 def test_rejects_a_revoked_key(upstream, client):
     upstream.freeze(ENTRY)
-    upstream.enter(Phase.ROTATED)
+    upstream.replace_key("signing")
     with pytest.raises(Rejected, match="no trusted key signed the file"):
         client.fetch(ENTRY)
 
 
 def test_rejects_an_older_key_list(upstream, client):
-    old = {path: upstream.files[path] for path in KEY_LISTS}
-    upstream.enter(Phase.ROTATED)
+    old = {path: upstream.content(path) for path in KEY_LISTS}
+    upstream.replace_key("signing")
     client.fetch_key_lists()
     upstream.stale = old
     with pytest.raises(Rejected, match="rolled back"):
@@ -86,6 +82,6 @@ def test_rejects_an_older_key_list(upstream, client):
 
 
 def test_rejects_two_signatures_of_one_root(upstream, client):
-    upstream.build_key_lists(root_signers=upstream.root_keys[:1] * 2)
+    upstream.keys.root_signers = ROOTS[:1] * 2
     with pytest.raises(Rejected, match="too few trusted signatures"):
         client.fetch(ENTRY)

@@ -1,7 +1,6 @@
 """A registry client that verifies the key chain and the freshness header.
 
-It follows drafts of `registry-signing-keys.md`, and is no evidence of what Hex 2.8 accepts. See
-`chained_upstream.py` for the assumptions. It shares no code with that mock or with the hub.
+It stands in for Hex 2.8 where that is not installed, and shares no code with the mock or the hub.
 """
 
 import gzip
@@ -16,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
 from cryptography.hazmat.primitives.hashes import SHA256, SHA384
 from cryptography.hazmat.primitives.serialization import load_der_public_key
 
-ACTIVE, RETIRING = 1, 2
+ACTIVE = 1
 ROOT_THRESHOLD = 2
 MIN_LIST_VERSION = 3
 DIGESTS = {"secp256r1": SHA256, "secp384r1": SHA384}
@@ -53,12 +52,15 @@ def _decode(message):
     return fields
 
 
+def _entries(signatures):
+    return [(each[1][0], each[2][0]) for each in map(_decode, signatures)]
+
+
 def _count_signers(keys, signatures, kind, content):
     """Count the distinct keys that have a valid signature."""
     by_id, signers = {sha256(der).digest(): load_der_public_key(der) for der in keys}, set()
     message = b"hex-registry-%s\n%s" % (kind.encode(), content)
-    for signature in map(_decode, signatures):
-        [key_id], [der] = signature[1], signature[2]
+    for key_id, der in signatures:
         if key := by_id.get(key_id):
             try:
                 key.verify(der, message, ECDSA(DIGESTS[key.curve.name]()))
@@ -102,7 +104,7 @@ class VerifyingClient:
             raise Rejected(f"{path}: status {response.status}")
         signed = _decode(gzip.decompress(response.body))
         [payload] = signed[1]
-        if _count_signers(signers, signed[2], f"{name}-keys", payload) < threshold:
+        if _count_signers(signers, _entries(signed[2]), f"{name}-keys", payload) < threshold:
             raise Rejected(f"{path}: too few trusted signatures")
         key_list = _decode(payload)
         [version], [expires_at] = key_list[1], key_list[2]
@@ -117,11 +119,7 @@ class VerifyingClient:
         return timestamp <= self.now().timestamp()
 
     def _usable(self, keys):
-        return [
-            key[2][0]
-            for key in map(_decode, keys)
-            if key[3] == [ACTIVE] or (key[3] == [RETIRING] and not self._is_past(key[4][0]))
-        ]
+        return [key[2][0] for key in map(_decode, keys) if key[3] == [ACTIVE]]
 
     def _fetch(self, path, cached):
         headers = {"if-none-match": cached.etag} if cached else {}
@@ -135,7 +133,9 @@ class VerifyingClient:
         signed = _decode(gzip.decompress(body))
         [payload] = signed[1]
         kind = "package" if "/packages/" in path else path.rpartition("/")[2]
-        if not _count_signers(self._usable(self._signing_list[3]), signed[3], kind, payload):
+        if not _count_signers(
+            self._usable(self._signing_list[3]), _entries(signed[3]), kind, payload
+        ):
             raise Rejected(f"{path}: no trusted key signed the file")
         header = response.headers.get("x-hex-freshness")
         if problem := self._header_problem(header, payload):
@@ -145,13 +145,13 @@ class VerifyingClient:
     def _header_problem(self, header, payload):
         if header is None:
             return "is missing"
-        proof = _decode(b64decode(header, validate=True))
-        [expires_at], [digest] = proof[1], proof[2]
-        keys = [key[2][0] for key in map(_decode, self._signing_list[4]) if key[3] == [ACTIVE]]
-        if not _count_signers(keys, proof[3], "freshness", expires_at.to_bytes(8, "big") + digest):
+        keys, valid = self._usable(self._signing_list[4]), []
+        for entry in header.split(","):
+            values = dict(each.strip().split("=", 1) for each in entry.split(";"))
+            signature = bytes.fromhex(values["key"]), b64decode(values["sig"], validate=True)
+            statement = int(values["expires"]).to_bytes(8) + sha256(payload).digest()
+            if _count_signers(keys, [signature], "freshness", statement):
+                valid.append(int(values["expires"]))
+        if not valid:
             return "has no trusted signature"
-        if self._is_past(expires_at):
-            return "has expired"
-        if digest != sha256(payload).digest():
-            return "belongs to another file"
-        return None
+        return "has expired" if self._is_past(max(valid)) else None

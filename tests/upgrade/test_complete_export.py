@@ -63,7 +63,9 @@ def test_an_earlier_release_refuses_it_and_names_the_remedy(saved, tmp_path, req
 
 def test_the_default_format_and_a_resend_reach_0_10_0(tmp_path):
     full, later = str(tmp_path / "full.tar"), str(tmp_path / "later.tar")
-    with generated_upstream.serving(tmp_path / "upstream", PACKAGES, plain=True) as upstream:
+    with generated_upstream.serving(
+        tmp_path / "upstream", PACKAGES, plain=True, has_rsa=True
+    ) as upstream:
         (tmp_path / "upstream.pem").write_text(upstream.public_key)
         node = RunningNode(tmp_path, upstream.settings)
         try:

@@ -24,7 +24,9 @@ def archive_of(number):
 def main():
     with tempfile.TemporaryDirectory() as temporary:
         root = Path(temporary)
-        with generated_upstream.serving(root / "upstream", PACKAGES, plain=True) as upstream:
+        with generated_upstream.serving(
+            root / "upstream", PACKAGES, plain=True, has_rsa=True
+        ) as upstream:
             (root / "upstream.pem").write_text(upstream.public_key)
             node = RunningNode(root, upstream.settings)
             try:

@@ -23,9 +23,6 @@ from hexhub.domain.projects.lock_findings import (
 from hexhub.formats.dependencies.lockfile import ExternalDependency
 from hexhub.formats.text.control_characters import for_terminal
 from hexhub.formats.text.plurals import pluralize
-from hexhub.mirror.signatures.trust import (
-    TLS_SETTING,
-)
 from hexhub.schema import PUBLIC, AcceptedAdvisory
 
 NOT_CHECKED = {
@@ -123,7 +120,8 @@ async def as_json(report: LockReport, threshold: str | None = None) -> dict[str,
         "not_judged": await time_slices.gather(report.not_checked()),
         "stale": [name(each) for each in report.releases if each.stale],
         "as_of": report.as_of,
-        "tls_only": [name(each) for each in report.releases if each.tls_only],
+        "tls_only": [],
+        "unconfirmed": [name(each) for each in report.releases if each.is_unconfirmed],
     }
 
 
@@ -314,7 +312,7 @@ def as_text(report: LockReport) -> str:
         lines += ["", f"{title}:", *(f"  {entry}" for entry in entries)] if entries else []
     if report.as_of:
         lines += ["", f"note: advisories and removals after {report.as_of:%Y-%m-%d} may be missing"]
-    if tls_only := sum(each.tls_only for each in report.releases):
-        note = f"the registry entries of {pluralize(tls_only, 'release')} were authenticated by HTTPS alone"
-        lines += ["", f"note: {note} ({TLS_SETTING})"]
+    if count := sum(each.is_unconfirmed for each in report.releases):
+        note = f"the registry entries of {pluralize(count, 'release')} have no confirmed signature"
+        lines += ["", f"note: {note}; an administrator can run hexhub doctor"]
     return "\n".join(map(for_terminal, lines)) + "\n"

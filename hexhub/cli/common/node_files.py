@@ -16,7 +16,14 @@ from hexhub.config import service_paths
 from hexhub.runtime.local import private_files
 from hexhub.runtime.local.ownership import restore_ownership
 
-READ_SETTINGS = ("tls_cert", "tls_key", "logo", "upstream_ca_file", "upstream_public_key_file")
+READ_SETTINGS = (
+    "tls_cert",
+    "tls_key",
+    "logo",
+    "upstream_ca_file",
+    "upstream_public_key_file",
+    "upstream_root_keys_file",
+)
 """Settings that name a file that the node reads."""
 
 

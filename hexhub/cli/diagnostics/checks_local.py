@@ -189,6 +189,13 @@ def check_key_files(config: Config) -> Iterator[Finding]:
         except OSError as error:
             fix = f"put CA certificates (PEM) into {authorities}"
             yield Finding("keys", "bad", f"HEXHUB_UPSTREAM_CA_FILE: {error}", fix)
+    if (roots := config.upstream_root_keys_file) is not None:
+        from hexhub.mirror.signatures import root_keys
+
+        try:
+            root_keys.load(roots, config.upstream_root_threshold)
+        except CannotStart as error:
+            yield Finding("keys", "bad", str(error), f"put the root keys (PEM) into {roots}")
     for name, path, load in (
         ("SIGNING_KEY_FILE", config.signing_key_file, signing_key.load_private_key),
         ("UPSTREAM_PUBLIC_KEY_FILE", config.upstream_public_key_file, signing_key.load_public_key),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 
 import click
 
@@ -81,7 +82,13 @@ def _describe_mirror(options: Options, found: Sequence[conditions.Condition]) ->
         first += (
             f" Projects not ready for an outage: {projects['not_ready']} of {projects['total']}."
         )
-    return " ".join([first, *(states or offline)])
+    last = []
+    if until := upstream.get("transparent_until"):
+        since = f"{datetime.fromisoformat(until):%Y-%m-%d %H:%M} UTC"
+        last.append(
+            f"From {since}, Hex 2.8 and rebar3 3.28.1 fail on the transparent mirror; /repo works."
+        )
+    return " ".join([first, *(states or offline), *last])
 
 
 COMMANDS = (status,)

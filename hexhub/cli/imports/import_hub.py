@@ -23,7 +23,6 @@ from hexhub.cli.imports.importing import (
 )
 from hexhub.cli.imports.report import ImportReport
 from hexhub.errors import Malformed
-from hexhub.formats.text.plurals import pluralize
 
 if TYPE_CHECKING:
     from hexhub.cli.imports.source_client import SourceLocation
@@ -48,12 +47,6 @@ if TYPE_CHECKING:
     help="The repository's public key (PEM).",
 )
 @click.option("--fingerprint", metavar="SHA256:…", help="The expected public key fingerprint.")
-@click.option(
-    "--trust-tls",
-    is_flag=True,
-    help="Accept registry files without a valid signature if they arrive over HTTPS. "
-    "For hex.pm, once it has ended its RSA signature.",
-)
 @click.option(
     "--ca-file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
@@ -82,7 +75,6 @@ def hub(
     key_file: Path | None,
     pem_file: Path | None,
     fingerprint: str | None,
-    trust_tls: bool,
     ca_file: Path | None,
     packages: tuple[str, ...],
     docs: bool,
@@ -96,7 +88,7 @@ def hub(
     """Import a repository from another Hex server.
 
     Names, versions, checksums and retirements are verified with the key that --public-key or
-    --fingerprint specifies. Owners are imported if a local account has the same username.
+    --fingerprint specifies. hex.pm's key selects its key chain instead. Owners are imported if a local account has the same username.
 
     Private packages of another HexHub require --organization and --key-file. A HexHub that mirrors
     an upstream serves its public packages, merged with the upstream's, at URL/repo.
@@ -113,26 +105,24 @@ def hub(
     from hexhub.cli.imports.source_client import connect_source
     from hexhub.cli.imports.target import Target
     from hexhub.cli.imports.target_check import TargetCheck
+    from hexhub.config.upstream_keys import load_keys
 
     place = _source_location(url, api_url, organization, _key(key_file))
     pem = None if pem_file is None else input_files.read_text(pem_file).encode()
     report, target = ImportReport(), Target(options, "hexpm" if repository is None else repository)
     scope = ImportScope(packages, docs, owners, only_public=repository is None)
     journal = Journal(f"{place.tree} {place.api}")
+    # Root keys in the local node's settings apply to the server that they are for.
+    has_roots = not options.is_remote and options.config.upstream_root_keys_file
+    keys = load_keys(options.config) if has_roots else None
 
     async def run() -> None:
         async with connect_source(place, ca_file, patient=True) as client:
-            await client.trust(pem, fingerprint, tls=trust_tls)
+            await client.trust(pem, fingerprint, keys)
             source = HubSource(client, scope, journal, report)
             pipeline = Pipeline(source, target, report, user=user, dry_run=dry_run)
             await pipeline.run(TargetCheck(repository is None, rename))
             await source.report_unseen(target.repository, is_renamed=rename)
-            if client.tls_only:
-                report.warnings["signature"] = (
-                    f"{pluralize(len(client.tls_only), 'registry file')} without a valid signature "
-                    f"{'was' if len(client.tls_only) == 1 else 'were'} "
-                    "authenticated by HTTPS alone"
-                )
 
     try:
         asyncio.run(run())

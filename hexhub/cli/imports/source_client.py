@@ -35,16 +35,19 @@ from hexhub.cli.imports.source import (
     SourceUnavailable as SourceUnavailable,
     Unverifiable,
 )
+from hexhub.clock import SYSTEM_CLOCK
 from hexhub.config.values import http_url
-from hexhub.errors import BadUpstreamResponse, Malformed, SignatureFailure
+from hexhub.errors import BadUpstreamResponse, Malformed, SignatureFailure, Unreachable
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.packages.inflate import inflate
 from hexhub.formats.repository import envelope, registry
+from hexhub.formats.repository.key_chain import ChainError, Check, VerifiedFile
 from hexhub.formats.repository.registry_values import RegistryPackage, Versions
 from hexhub.mirror.client import refusal_messages, response_info
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.signatures import verification
+from hexhub.mirror.signatures.root_keys import ConfiguredKeys
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
@@ -68,8 +71,6 @@ ABSENT = (403, 404, 410)
 RETRY_STATUSES = (408, 429, 500, 502, 503, 504)
 GZIP_MAGIC = b"\x1f\x8b"
 PAGES_MAX = 1000
-TLS_ADVICE = ". Check the public key. If hex.pm has ended its RSA signature, use --trust-tls"
-TLS_LIMITS = ". --trust-tls does not apply to plain HTTP, a redirect to another host, or a hub"
 ORGANIZATION_ADVICE = "to import private packages, specify --organization NAME and --key-file FILE"
 MIRROR_ADVICE = (
     ". Check the public key. A HexHub with a mirror serves its upstream's registry at this URL: "
@@ -166,13 +167,13 @@ class SourceClient:
         self.place = place
         self.key: RSAPublicKey | None = None
         self._trust: Trust | None = None
-        self.tls_only: set[str] = set()
-        """The registry files that were admitted without a valid signature."""
 
-    async def trust(self, pem: bytes | None, fingerprint: str | None, *, tls: bool = False) -> str:
+    async def trust(
+        self, pem: bytes | None, fingerprint: str | None, keys: ConfiguredKeys | None = None
+    ) -> str:
         """Use this public key, or the one that the server offers. Returns its fingerprint.
 
-        With `tls`, a file that arrives over HTTPS needs no valid signature.
+        The key of hex.pm, or that of `keys`, selects the root keys instead.
         Raises Malformed if the key is invalid or its fingerprint does not match.
         """
         if pem is None and fingerprint == signing_key.fingerprint(verification.hexpm_key()):
@@ -184,11 +185,17 @@ class SourceClient:
                 "the server has no /public_key: specify the key with --public-key"
             )
         self.key = signing_key.load_public_key(pem)
-        self._trust = Trust(self.key, supports_tls=True, wants_tls=tls)
-        seen = self._trust.fingerprint
+        keys = keys or ConfiguredKeys(verification.hexpm_key())
+        self.use_trust(Trust(self.key, roots=keys.roots_of(self.key)))
+        seen = signing_key.fingerprint(self.key)
         if fingerprint is not None and seen != fingerprint:
             raise Malformed(f"the public key is {seen}, not {fingerprint}")
         return seen
+
+    def use_trust(self, trust: Trust) -> None:
+        """Verify the registry with these keys. Its key lists stay in memory."""
+        self._trust = trust
+        trust.connect(self._fetch_key_list, SYSTEM_CLOCK)
 
     async def names(self) -> list[str]:
         """Every package of the repository, verified with its key."""
@@ -325,27 +332,43 @@ class SourceClient:
             raise Malformed(f"the registry is signed for {repository!r}, not {self.repository!r}")
 
     async def _signed(self, path: str) -> bytes | None:
-        assert self._trust is not None
-        url, infos = f"{self.place.tree}/{path}", list[ResponseInfo]()
-        body = await self._get(url, RESOURCE_SIZE_MAX, gzipped=True, on_response=infos.append)
-        if body is None:
-            return None
         try:
-            payload, admission = await asyncio.to_thread(
-                self._trust.admit, body, over_tls=infos[-1].over_tls, size_max=RESOURCE_SIZE_MAX
-            )
-        except SignatureFailure:
-            advice = (
-                TLS_ADVICE if infos[-1].over_tls else TLS_LIMITS if self._trust.wants_tls else ""
-            )
+            found = await self.verified(path)
+        except SignatureFailure as error:
+            advice = f" ({error.cause})" if error.cause else ". Check the public key"
             if self.place.organization is None and await self.is_hexhub():
                 advice = MIRROR_ADVICE
             raise Malformed(f"registry resource: bad signature{advice}") from None
         except BadUpstreamResponse as error:
             raise Malformed(str(error)) from None
-        if admission.tls_only:
-            self.tls_only.add(path)
-        return payload
+        except Unreachable as error:
+            raise SourceUnavailable(str(error)) from None
+        return found.payload if found else None
+
+    async def verified(self, path: str) -> VerifiedFile | None:
+        """Return a registry file; None if there is none. Also raises the errors of `Trust.admit`."""
+        assert self._trust is not None
+        url, infos = f"{self.place.tree}/{path}", list[ResponseInfo]()
+        body = await self._get(url, RESOURCE_SIZE_MAX, gzipped=True, on_response=infos.append)
+        if body is None:
+            return None
+        return await self._trust.admit(path, lambda: body, len(body), infos[-1].freshness)
+
+    async def _fetch_key_list(self, path: str) -> bytes:
+        """The lists are at the server's root, which an organization's key is not for."""
+        url, is_anonymous = f"{self.place.registry_url}/{path}", bool(self.place.organization)
+        try:
+            status, body = await self._fetch(
+                url, PEM_SIZE_MAX * 2, gzipped=True, anonymous=is_anonymous
+            )
+        except SourceUnavailable as error:
+            raise Unreachable(str(error)) from None
+        except Malformed as error:
+            raise ChainError(Check.UNTRUSTED_KEY_LIST, f"{path}: {error}") from None
+        if status != 200:
+            problem = f"the upstream returned status {status} for {path}"
+            raise ChainError(Check.KEY_LIST_UNAVAILABLE, problem)
+        return body
 
     async def _get(
         self,
@@ -379,20 +402,19 @@ class SourceClient:
         failures, attempts, waited_s = 0, 0, 0.0
         while True:
             delay_s: float | None = None
-            limited, redirects = False, list[URL]()
+            limited = False
             try:
                 async with self._client.open(
                     "GET",
                     URL(url, encoded=True),
                     headers=headers,
                     redirects=REDIRECTS,
-                    on_redirect=redirects.append,
                     timeout=TIMEOUT,
                 ) as response:
                     status = response.status
                     self._has_hub_header |= any(each in response.headers for each in HUB_HEADERS)
                     if on_response is not None:
-                        on_response(response_info.describe(URL(url), redirects, response.headers))
+                        on_response(response_info.describe(response.headers))
                     if status == 200:
                         return status, await _read_body(response, size_max, gzipped=gzipped)
                     if status not in RETRY_STATUSES:

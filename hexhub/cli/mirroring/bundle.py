@@ -20,7 +20,7 @@ ORDER = (*LISTS, "packages", "installs", "builds", "tarballs", "docs")
 
 
 def needs_trust_tls(row: Mapping[str, Any]) -> bool:
-    """Whether a file to import has no valid signature."""
+    """Whether a hub before 0.13.0 exported a file that it had not verified."""
     return bool(row.get("tls_only")) and not row.get("removed_at")
 
 

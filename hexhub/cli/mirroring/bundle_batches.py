@@ -35,7 +35,7 @@ Row = dict[str, Any]
 
 
 class Batch(msgspec.Struct):
-    """A member of the export. `tls_only` counts its files without a valid signature."""
+    """A member of the export. `tls_only` counts the files that 0.12.0 or earlier did not verify."""
 
     path: str
     sha256: str
@@ -204,7 +204,11 @@ def record_manifest(options: Options, transfer: Transfer, *, is_intact: bool) ->
 
 
 def import_batches(
-    options: Options, transfer: Transfer, start: int, read: Callable[[str], Upload | str]
+    options: Options,
+    transfer: Transfer,
+    start: int,
+    read: Callable[[str], Upload | str],
+    waivers: Mapping[str, str],
 ) -> tuple[list[Row], Counter[str]]:
     """Return the results of the failed and skipped files, and the counts of the others."""
     problems, batches = list[Row](), list(enumerate(transfer.batches))
@@ -215,8 +219,8 @@ def import_batches(
             problems.append(file_result(batch.path, "failed", why))
             counts["failed"] += max(0, batch.files - 1)
             continue
-        # `require_tls_import` has checked the option.
-        query = {"id": transfer.id, "number": str(number)}
+        # With marked files and without --trust-tls, the command has already failed.
+        query = {"id": transfer.id, "number": str(number), **waivers}
         result = upload(
             options,
             f"{ROUTE}/batch",

@@ -192,12 +192,11 @@ def _export(
     if stale:
         text = f"{_describe_stale(stale)}\n{text}"
     text = bundle_entries.describe_omitted(omitted) + text
-    if tls_only := sum(map(bundle.needs_trust_tls, rows)) + sum(each.tls_only for each in batches):
-        text += f"\n{tls_only} have no valid signature, and require {trust.IMPORT_REQUIREMENTS}"
+    trust.warn_about_unconfirmed(options, sections)
     value = {
         "files": count,
         "bytes": size,
-        "tls_only": tls_only,
+        "tls_only": sum(map(bundle.needs_trust_tls, rows)) + sum(each.tls_only for each in batches),
         "stale": stale,
         "omitted": omitted,
     }
@@ -243,10 +242,15 @@ def _write_members(
         lists_at = max(times, key=datetime.fromisoformat)
         complete.transfer.created_at = min(map(datetime.fromisoformat, times))
         complete.write_batches(lambda name, data: _write(archive, name, [data], folder), lists_at)
-        manifest = manifest | {
-            "format": complete.transfer.format,
-            "transfer": msgspec.to_builtins(complete.transfer),
-        }
+        # The batches may have files of a signing key that was added meanwhile.
+        manifest = (
+            manifest
+            | trust.export_lists(options, PUBLIC)
+            | {
+                "format": complete.transfer.format,
+                "transfer": msgspec.to_builtins(complete.transfer),
+            }
+        )
         _write(archive, bundle.MANIFEST, [_encode_manifest(manifest)], folder)
 
 
@@ -273,7 +277,7 @@ def _is_index(row: Mapping[str, Any]) -> bool:
 
 def _section(
     options: Options, upstream: str = PUBLIC, *, complete: CompleteExport | None = None
-) -> dict[str, list[dict[str, Any]]]:
+) -> dict[str, Any]:
     """Revalidate an upstream's files, and return its part of the manifest."""
     query = upstream_query(upstream)
     list_files = partial(_cached_files, options, query, complete)
@@ -299,10 +303,14 @@ def _section(
     removed, facts = (_records(options, query, each) for each in ("removed", "facts"))
     facts = [row for row in facts if row["flags"] or row["listing"]]
     section = {"files": rows, "stale": stale, "removed": removed, "facts": facts}
-    return section | {
-        "omitted": omitted,
-        "advisories": bundle_advisories.export_records(options, query),
-    }
+    return (
+        section
+        | trust.export_lists(options, upstream)
+        | {
+            "omitted": omitted,
+            "advisories": bundle_advisories.export_records(options, query),
+        }
+    )
 
 
 def _cached_files(

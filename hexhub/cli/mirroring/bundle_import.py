@@ -46,14 +46,21 @@ TRUNCATED = "If the file is truncated or damaged, transfer it again"
 @mirror.command("import")
 @click.argument("file", type=click.Path(exists=True))
 @click.option(
+    "--allow-rsa",
+    is_flag=True,
+    help="Accept registry files that have only the upstream's RSA signature, as in an old export.",
+)
+@click.option(
     "--trust-tls",
     is_flag=True,
-    help="Import the files that the exporting hub admitted without a valid signature. "
-    "Requires HEXHUB_UPSTREAM_VERIFY=tls.",
+    help="Accept the unverified files in an export from before 0.13.0, which the exporting hub "
+    "admitted over HTTPS.",
 )
 @as_json
 @click.pass_obj
-def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -> None:
+def mirror_import(
+    options: Options, file: str, allow_rsa: bool, trust_tls: bool, as_json: bool
+) -> None:
     """Import a mirror export from another hub.
 
     FILE is the export, or the directory into which it was extracted. Each file is verified like a download from the upstream. A cached file that was validated more
@@ -82,7 +89,11 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
                 and any(each.tls_only for each in transfer.batches)
             ):
                 unsigned.append(PUBLIC)
-            trust.require_tls_import(options, unsigned, trust_tls=trust_tls)
+            if not trust_tls:
+                trust.require_trust_tls(unsigned)
+            with_files = {name: each for name, each in sections.items() if each.files}
+            trust.import_lists(options, {name: each.key_lists for name, each in with_files.items()})
+            waivers = {"allow_rsa": "true"} if allow_rsa else {}
             start = bundle_batches.begin_import(options, transfer) if transfer else 0
 
             def read(name: str) -> Upload | str:
@@ -93,7 +104,9 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
                 return MISSING if data is None else data
 
             for name, section in sections.items():
-                results += label_results(name, _import_section(options, name, section, read))
+                results += label_results(
+                    name, _import_section(options, name, section, read, waivers)
+                )
             for row in progress(sources, len(sources), "Importing sources"):
                 results.append(_import_source(options, row, read(row["path"])))
             if transfer:
@@ -105,7 +118,9 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
             if transfer and not any(
                 r["path"] in bundle.LISTS and r["status"] == "failed" for r in results
             ):
-                problems, unlisted = bundle_batches.import_batches(options, transfer, start, read)
+                problems, unlisted = bundle_batches.import_batches(
+                    options, transfer, start, read, waivers
+                )
                 results += problems
     except READ_ERRORS as error:
         raise Failed(f"{file}: not a mirror export: {error}. {TRUNCATED}", ExitCode.USAGE) from None
@@ -127,7 +142,11 @@ def mirror_import(options: Options, file: str, trust_tls: bool, as_json: bool) -
 
 
 def _import_section(
-    options: Options, upstream: str, section: Section, read: Callable[[str], Upload | str]
+    options: Options,
+    upstream: str,
+    section: Section,
+    read: Callable[[str], Upload | str],
+    waivers: Mapping[str, str],
 ) -> list[dict[str, Any]]:
     try:
         query = select_upstream(options, upstream)
@@ -154,7 +173,9 @@ def _import_section(
         if other in by_path and isinstance(problem := read_intact(other), str):
             return file_result(path, "failed", problem)
         is_superseded = _checksum_subject(path) in superseded
-        result = _import_file(options, query, by_path[path], read_intact(path), is_superseded)
+        result = _import_file(
+            options, {**query, **waivers}, by_path[path], read_intact(path), is_superseded
+        )
         if result["status"] in ("superseded", "removed"):
             superseded.update(_subjects_listed_in(path))
         return result
@@ -209,6 +230,7 @@ class Section:
     advisories: object
     repeated: set[tuple[str, str]]
     """The removals that the export named by `--since` had too."""
+    key_lists: object | None
 
     @property
     def has_tls_only(self) -> bool:
@@ -267,6 +289,7 @@ def _read_section(section: Any) -> Section:
         len(section.get("stale", ())),
         section.get("advisories"),
         {(row["name"], row["version"]) for row in listed if row.get("repeated")},
+        section.get("key_lists"),
     )
 
 
@@ -285,7 +308,7 @@ def _import_file(
         query["since"] = str(row["fetched_at"])
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]
-    if row.get("tls_only"):  # `require_tls_import` has checked the option
+    if row.get("tls_only"):  # without --trust-tls, the command has already failed
         query["trust_tls"] = "true"
     if superseded:
         # The hub accepts a mismatch with its newer checksums, so it would not report the damage.

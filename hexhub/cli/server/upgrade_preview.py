@@ -8,7 +8,7 @@ import textwrap
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, suppress
 from dataclasses import asdict, dataclass
-from functools import partial
+from functools import cache, partial
 from importlib import resources
 from pathlib import Path
 
@@ -21,9 +21,11 @@ from hexhub.cli.common.hub_version import release_order
 from hexhub.cli.diagnostics.checks_local import CLOSED_MIRROR
 from hexhub.cli.diagnostics.checks_network import check_smtp
 from hexhub.cli.framework.node import Failed, Options, format_table, show
+from hexhub.cli.server.key_chain_check import check_key_chain
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.config import Config
 from hexhub.config.loading import CLOSED_UPSTREAM
+from hexhub.config.upstream_keys import load_keys
 from hexhub.domain.accounts import stopped_publishers
 from hexhub.domain.catalog import public_packages
 from hexhub.domain.core import cluster_version, settings
@@ -38,7 +40,7 @@ from hexhub.monitoring.findings.backups import NEEDS_PASSPHRASE
 from hexhub.monitoring.findings.finding import Finding
 from hexhub.monitoring.findings.packages import check_public_choice
 from hexhub.node.wiring.components import bucket_of
-from hexhub.node.wiring.mirrors import key_loader, upstream_settings
+from hexhub.node.wiring.mirrors import upstream_settings
 from hexhub.runtime.local.ownership import restore_ownership
 from hexhub.schema import PUBLIC, Package, Publisher, Quota, schema
 from hexhub.schema.publisher_migration import derive_authority
@@ -133,6 +135,7 @@ def _detect_actions(config: Config, view: View) -> Iterator[Finding]:
     if config.backup_dir and config.secret_is_generated and not config.backup_passphrase:
         yield NEEDS_PASSPHRASE
     yield from (each for each in check_smtp(config) if each.action)
+    yield from (each for each in check_key_chain(config) if each.level != "ok")
 
 
 def _describe_archives(config: Config, found: Plan) -> Iterator[str]:
@@ -171,8 +174,10 @@ async def _evaluate_rules(config: Config, view: View) -> Preview:
     async with AsyncExitStack() as stack:
         for storage in stores:
             stack.push_async_callback(storage.close)
-        trust = UpstreamTrust(partial(upstream_settings, config), key_loader(config))
-        return await blocked_preview.preview(view, read, trust, SYSTEM_CLOCK.now())
+        # The keys are loaded on first use: only the service may be able to read their files.
+        trust = UpstreamTrust(partial(upstream_settings, config), cache(partial(load_keys, config)))
+        now, has_public = SYSTEM_CLOCK.now(), config.upstream_enabled
+        return await blocked_preview.preview(view, read, trust, now, has_public=has_public)
 
 
 def notes_after(installed: str) -> Iterator[tuple[str, str]]:

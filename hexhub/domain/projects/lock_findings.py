@@ -81,8 +81,8 @@ class CheckedRelease:
     `not_checked` is the reason why registry data was missing. `stale` is true when a cached
     registry entry was used because the upstream is unavailable. A `contradicted` release is not
     checked, as in an outage, because the upstream's list and its registry entry disagree. Nor is one
-    with a `signature_failure`, which has the cause and the next step. `tls_only` is true when its
-    registry entry was admitted without a valid signature.
+    with a `signature_failure`, which has the cause and the next step. `is_unconfirmed` is true when
+    no active signing key is known to have signed its registry entry.
     """
 
     release: LockedRelease
@@ -98,7 +98,7 @@ class CheckedRelease:
     """When the upstream last confirmed a stale entry."""
     contradicted: bool = False
     signature_failure: str | None = None
-    tls_only: bool = False
+    is_unconfirmed: bool = False
     is_hosted: bool = False
     optional: tuple[str, ...] = ()
     """The public packages that it optionally depends on."""

@@ -7,10 +7,13 @@ The variables' bounds, the form, the commands and the effective values derive fr
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Annotated, Literal, get_args, get_type_hints
+from typing import Annotated, Literal, TypeAlias, get_args, get_type_hints
 
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.sizes import describe_size, format_size, parse_size
+
+VerifyMode: TypeAlias = Literal["signature", "no-freshness", "rsa"]
+"""How an upstream with root keys is verified: fully, without the header, or by its RSA key alone."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -107,6 +107,16 @@ def read_unverified(body: bytes, *, size_max: int) -> bytes:
     return _decode(body, size_max).payload
 
 
+def split(body: bytes, *, size_max: int) -> tuple[bytes, bytes]:
+    """Return the unverified payload, and the envelope's other encoded fields. Raises Malformed."""
+    signed = _decode(body, size_max)
+    if not signed.HasField("payload"):
+        raise Malformed("registry resource: not signed")
+    payload = signed.payload
+    signed.ClearField("payload")
+    return payload, signed.SerializeToString()
+
+
 def _decode(body: bytes, size_max: int) -> pb.Signed:
     try:
         return pb.Signed.FromString(_inflate(body, size_max))

@@ -14,6 +14,54 @@ class Signed(_message.Message):
     signature: bytes
     def __init__(self, payload: _Optional[bytes] = ..., signature: _Optional[bytes] = ...) -> None: ...
 
+class ChainSignatures(_message.Message):
+    __slots__ = ("signatures",)
+    SIGNATURES_FIELD_NUMBER: _ClassVar[int]
+    signatures: _containers.RepeatedCompositeFieldContainer[Signature]
+    def __init__(self, signatures: _Optional[_Iterable[_Union[Signature, _Mapping]]] = ...) -> None: ...
+
+class Signature(_message.Message):
+    __slots__ = ("key_id", "signature")
+    KEY_ID_FIELD_NUMBER: _ClassVar[int]
+    SIGNATURE_FIELD_NUMBER: _ClassVar[int]
+    key_id: bytes
+    signature: bytes
+    def __init__(self, key_id: _Optional[bytes] = ..., signature: _Optional[bytes] = ...) -> None: ...
+
+class SignedKeyList(_message.Message):
+    __slots__ = ("payload", "signatures")
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    SIGNATURES_FIELD_NUMBER: _ClassVar[int]
+    payload: bytes
+    signatures: _containers.RepeatedCompositeFieldContainer[Signature]
+    def __init__(self, payload: _Optional[bytes] = ..., signatures: _Optional[_Iterable[_Union[Signature, _Mapping]]] = ...) -> None: ...
+
+class ListedKey(_message.Message):
+    __slots__ = ("algorithm", "public_key", "status", "retires_at")
+    ALGORITHM_FIELD_NUMBER: _ClassVar[int]
+    PUBLIC_KEY_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    RETIRES_AT_FIELD_NUMBER: _ClassVar[int]
+    algorithm: int
+    public_key: bytes
+    status: int
+    retires_at: int
+    def __init__(self, algorithm: _Optional[int] = ..., public_key: _Optional[bytes] = ..., status: _Optional[int] = ..., retires_at: _Optional[int] = ...) -> None: ...
+
+class KeyList(_message.Message):
+    __slots__ = ("version", "expires_at", "keys", "other_keys", "min_signing_version")
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    EXPIRES_AT_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    OTHER_KEYS_FIELD_NUMBER: _ClassVar[int]
+    MIN_SIGNING_VERSION_FIELD_NUMBER: _ClassVar[int]
+    version: int
+    expires_at: int
+    keys: _containers.RepeatedCompositeFieldContainer[ListedKey]
+    other_keys: _containers.RepeatedCompositeFieldContainer[ListedKey]
+    min_signing_version: int
+    def __init__(self, version: _Optional[int] = ..., expires_at: _Optional[int] = ..., keys: _Optional[_Iterable[_Union[ListedKey, _Mapping]]] = ..., other_keys: _Optional[_Iterable[_Union[ListedKey, _Mapping]]] = ..., min_signing_version: _Optional[int] = ...) -> None: ...
+
 class Timestamp(_message.Message):
     __slots__ = ("seconds", "nanos")
     SECONDS_FIELD_NUMBER: _ClassVar[int]

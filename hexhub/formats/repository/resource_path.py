@@ -21,8 +21,8 @@ FACTS_FILE = "hexhub-export.json"
 """The security facts beside an exported static registry; see `export_facts.py`."""
 EXPORT_STATE = ".hexhub-export"
 """The folder at the root of an export that records its files."""
-SIGNING_KEYS = "keys/signing"
-KEY_LISTS = ("keys/intermediate", SIGNING_KEYS)
+INTERMEDIATE_KEYS, SIGNING_KEYS = "keys/intermediate", "keys/signing"
+KEY_LISTS = (INTERMEDIATE_KEYS, SIGNING_KEYS)
 """The chain from hex.pm's root keys to its signing keys. Organizations share those at the root."""
 
 # Some old public packages have uppercase names. Publishing is stricter.

@@ -29,7 +29,7 @@ NAME_SIZE = 100
 
 
 class TransferredFile(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`at` is when the upstream last confirmed the file."""
+    """`at` is when the upstream last confirmed the file. Only exports before 0.13.0 set `tls_only`."""
 
     path: str
     body: bytes

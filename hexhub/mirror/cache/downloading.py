@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 
 import structlog
@@ -16,6 +17,7 @@ from hexhub.errors import (
     SignatureFailure,
     StorageFull,
 )
+from hexhub.formats.repository.key_chain import HEADER, Freshness as Validity
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.failures import Failures
 from hexhub.mirror.cache.freshness import Freshness
@@ -27,11 +29,13 @@ from hexhub.mirror.cache.policies import (
 )
 from hexhub.mirror.cache.rejections import Rejections
 from hexhub.mirror.cache.signature_failures import SignatureFailures
-from hexhub.mirror.cache.storing import FileStorer, must_verify
+from hexhub.mirror.cache.storing import FileStorer
 from hexhub.mirror.client.progress import Progress
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.client.upstream import AccessDenied, Upstream
+from hexhub.mirror.signatures.advice import is_header_failure
+from hexhub.mirror.signatures.trust import Trust
 from hexhub.schema import CachedFile
 
 
@@ -40,6 +44,7 @@ class Downloader:
         self,
         upstream: Upstream,
         index: CacheIndex,
+        trust: Trust,
         freshness: Freshness,
         storer: FileStorer,
         failures: Failures,
@@ -50,6 +55,7 @@ class Downloader:
     ) -> None:
         self._upstream = upstream
         self._index = index
+        self._trust = trust
         self._freshness = freshness
         self._storer = storer
         self._failures = failures
@@ -68,44 +74,52 @@ class Downloader:
         lost: bool,
     ) -> CachedFile:
         """Return the file's row. `settle` receives it earlier if it is served while being stored."""
-        old = self._index.get(path)
+        old, trust = self._index.get(path), self._trust
         served = False
 
-        def received(info: ResponseInfo, row: CachedFile) -> CachedFile:
-            if policy.has_headers and not served:
+        def received(info: ResponseInfo, freshness: Validity | None, row: CachedFile) -> CachedFile:
+            if freshness is not None and info.freshness is not None and not served:
+                fields = ((HEADER, info.freshness),)
                 self._freshness.record_headers(
-                    row, ReceivedHeaders(row.checksum, self._now(), info.headers)
+                    row, ReceivedHeaders(row.checksum, self._now(), fields, freshness)
                 )
             if policy.is_signed:
                 return self._signature_failures.follow_report(row, is_reported=info.reports_failure)
             return row
 
-        def serve_early(info: ResponseInfo, row: CachedFile) -> None:
+        def serve_early(info: ResponseInfo, freshness: Validity | None, row: CachedFile) -> None:
             nonlocal served
             assert settle is not None
-            settle(received(info, row))
+            settle(received(info, freshness, row))
             served = True
 
         async def take(fetched: Fetched) -> CachedFile:
-            early = partial(serve_early, fetched.info) if settle else None
+            freshness = None
+            if policy.is_signed:
+                fetched, freshness = await self._admit(path, policy, fetched, old, lost=lost)
+            early = partial(serve_early, fetched.info, freshness) if settle else None
             row = await self._storer.accept(path, policy, fetched, old, early, lost=lost)
-            return received(fetched.info, row)
+            return received(fetched.info, freshness, row)
 
-        def unchanged(info: ResponseInfo) -> CachedFile | None:
+        async def unchanged(info: ResponseInfo) -> CachedFile | None:
             if rejected is not None:
                 raise self._rejections.repeat(rejected)
             assert old is not None
-            lacks_headers = (
-                policy.has_headers
-                and not info.headers
-                and self._freshness.headers.are_expected(old)
-            )
-            return None if lacks_headers or must_verify(old, policy, info) else received(info, old)
+            if not policy.is_signed:
+                return old
+            try:
+                freshness = await trust.admit_unchanged(old, info.freshness)
+            except SignatureFailure:
+                return None
+            # That may have updated the key lists.
+            return None if trust.must_verify(old) else received(info, freshness, old)
 
+        if policy.is_signed and trust.chain is not None and not self._upstream.settings.offline:
+            trust.chain.update_soon()  # beside the request, so that it adds no round trip
         rejected = None if lost else self._rejections.unchanged(path)
-        etag = (
-            rejected.etag if rejected else self._freshness.etag(old) if old and not lost else None
-        )
+        is_conditional = old and not lost and not (policy.is_signed and trust.must_verify(old))
+        own_etag = self._freshness.etag(old) if old and is_conditional else None
+        etag = rejected.etag if rejected else own_etag
         request = partial(
             self._upstream.fetch,
             policy.site,
@@ -118,7 +132,7 @@ class Downloader:
             is_read_ahead=policy.is_read_ahead,
         )
         try:
-            # A proxy may omit the headers from a 304, so an insufficient one is requested in full.
+            # A proxy may omit the header from a 304, so an insufficient one is requested in full.
             row = await request(etag=etag, unchanged=unchanged) or await request()
         except NotFound as missing:
             if not policy.is_read_ahead:
@@ -136,6 +150,36 @@ class Downloader:
             raise
         assert row is not None
         return row
+
+    async def _admit(
+        self,
+        path: str,
+        policy: CachePolicy,
+        fetched: Fetched,
+        old: CachedFile | None,
+        *,
+        lost: bool,
+    ) -> tuple[Fetched, Validity | None]:
+        """Verify the signature and the header of a registry file."""
+        trust, header = self._trust, fetched.info.freshness
+        # Without an admission, the row does not show that the key is still the same.
+        same = old if old and old.checksum == fetched.checksum and old.admission else None
+        try:
+            if same is not None and not trust.must_verify(same):
+                freshness = await trust.admit_unchanged(same, header)
+                if not trust.must_verify(same):  # that may have updated the key lists
+                    return fetched, freshness
+            verified = await trust.admit(path, fetched.read, fetched.size, header)
+        except HubError as error:
+            if same is not None and lost:  # serving a cached file needs no valid response
+                await self._storer.restore(same, policy, fetched)
+            if isinstance(error, SignatureFailure) and old and policy.differs:
+                error.hides_changes = await policy.differs(old, fetched)
+            # The same file can arrive with a valid header next time.
+            if isinstance(error, BadUpstreamResponse) and not is_header_failure(error):
+                self._rejections.add(path, fetched, error)
+            raise
+        return replace(fetched, verified=verified), verified.freshness
 
     def _note_failure(self, path: str, policy: CachePolicy, error: HubError) -> None:
         if not policy.is_read_ahead:

@@ -30,17 +30,24 @@ class Rejection:
     etag: str | None
     checksum: bytes
     compared_with: tuple[object, ...]
-    """The state on which the result depends: the cached lists, and the verification mode."""
+    """The state on which the result depends: the cached lists, the key lists and the mode."""
     download_at: datetime
     """Until then, a rejected list is requested conditionally."""
-    is_signature_failure: bool
+    signature_failure: tuple[str, str] | None
+    """The next step and the cause, if the signature was bad."""
+
+    @property
+    def is_signature_failure(self) -> bool:
+        """Whether the file failed its signature."""
+        return self.signature_failure is not None
 
 
 @dataclass(frozen=True, slots=True)
 class BadSignature:
     since: datetime
     hides_changes: bool
-    is_reported: bool
+    next_step: str
+    cause: str
 
 
 @dataclass(slots=True)

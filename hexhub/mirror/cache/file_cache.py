@@ -101,7 +101,15 @@ class FileCache:
             index, self.failures, trust, self.freshness.validated_at, clock.now
         )
         self.storer = FileStorer(
-            upstream, index, storage, small, self.freshness, self.failures, self.rejections, clock
+            upstream,
+            index,
+            storage,
+            small,
+            self.freshness,
+            self.failures,
+            self.rejections,
+            trust.admission,
+            clock,
         )
         self.peers = PeerFetcher(
             upstream,
@@ -118,6 +126,7 @@ class FileCache:
         self._downloader = Downloader(
             upstream,
             index,
+            trust,
             self.freshness,
             self.storer,
             self.failures,

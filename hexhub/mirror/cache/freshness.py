@@ -47,7 +47,7 @@ class Freshness:
 
     def record_headers(self, row: CachedFile, new: ReceivedHeaders | None) -> None:
         """Store headers, unless they belong to other content or this node has later ones."""
-        if new is None or new.checksum != row.checksum:
+        if new is None or not new.fields or new.checksum != row.checksum:
             return
         old, now = self.headers.get(row), self._now()
         if old is not None and new.at < old.at <= now:

@@ -17,6 +17,7 @@ from typing import Annotated, ClassVar, Generic, TypeVar
 import msgspec
 import structlog
 
+from hexhub.formats.repository.key_chain import Freshness
 from hexhub.mirror.client.response_info import Headers
 from hexhub.schema import CachedFile
 
@@ -34,9 +35,10 @@ class Validation(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ReceivedHeaders(Validation, frozen=True):
-    """The headers to relay from that response. They are empty if it had none."""
+    """The freshness header of that response. 0.12.0 recorded other headers too, and verified none."""
 
     fields: Headers
+    freshness: Freshness | None = None
 
 
 R = TypeVar("R", bound=Validation)
@@ -125,7 +127,6 @@ class HeaderRecords(_LocalRecords[ReceivedHeaders]):
 
     _decoder = msgspec.msgpack.Decoder(tuple[str, dict[str, ReceivedHeaders]])
 
-    def are_expected(self, row: CachedFile) -> bool:
-        """Whether a file had headers. Without a record, the latest other file decides."""
-        found = self.get(row) or next(reversed(self._records.values()), None)
-        return found is not None and bool(found.fields)
+    def of_path(self, path: str) -> ReceivedHeaders | None:
+        """Return the latest record of a path, for any content."""
+        return self._records.get(path)

@@ -14,7 +14,7 @@ from hexhub.formats.network.time_budgets import ARCHIVE_WAIT_S
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.response_info import Headers
 from hexhub.mirror.client.settings import Site
-from hexhub.schema import CachedFile, EntrySummary, FileAdmission, RetainedFlags
+from hexhub.schema import CachedFile, EntrySummary, RetainedFlags
 
 State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
 Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable["Verified | None"]]
@@ -33,9 +33,8 @@ PEER_MAX_AGE = timedelta(seconds=5)
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """The fields that a verification adds to the new row."""
+    """The fields that a verification with the upstream's key adds to the new row."""
 
-    admission: FileAdmission
     retained: RetainedFlags | None = None
     summary: EntrySummary | None = None
 
@@ -71,9 +70,9 @@ class CachePolicy:
     is_urgent: bool = False
     """Whether a revalidation may use the connections that are reserved for uncached files."""
     is_signed: bool = False
-    """Whether the hub verifies the file's own signature."""
-    has_headers: bool = False
-    """Whether the upstream's headers are recorded for `HeaderRelay`."""
+    """Whether this is a registry file, which `Trust` admits before `verify` runs."""
+    differs: Callable[[CachedFile, Fetched], Awaitable[bool]] | None = None
+    """Whether a download with a bad signature has other content than the cached file."""
     is_read_ahead: bool = False
     """Whether no client has requested the file. A failure then has no effect on clients."""
     is_fill: bool = False

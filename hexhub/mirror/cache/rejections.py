@@ -67,7 +67,7 @@ class Rejections:
             fetched.checksum,
             self._conditions(),
             min(download_at, accepted_at or download_at),
-            isinstance(error, SignatureFailure),
+            (error.next_step, error.cause) if isinstance(error, SignatureFailure) else None,
         )
 
     def _period(self, error: BadUpstreamResponse) -> timedelta:
@@ -99,8 +99,8 @@ class Rejections:
     def repeat(self, rejection: Rejection) -> BadUpstreamResponse:
         """Record that the upstream still has a rejected file, and return the error to raise."""
         rejection.last_at = self._now()
-        if rejection.is_signature_failure:
-            return self._trust.failure()
+        if rejection.signature_failure is not None:
+            return SignatureFailure(*rejection.signature_failure)
         return BadUpstreamResponse(rejection.reason)
 
     def end(self, row: CachedFile, checked_at: datetime) -> None:
@@ -125,4 +125,5 @@ class Rejections:
 
     def _conditions(self) -> tuple[object, ...]:
         checksums = (row.checksum if row else None for row in map(self._index.get, LISTS))
-        return (*checksums, self._trust.accepts_tls)
+        lists = self._trust.lists
+        return (*checksums, self._trust.mode, lists and lists.identity)

@@ -41,7 +41,7 @@ class SignatureFailures:
         """Record a rejected download. Only the first of a series is replicated."""
         since = self._own_since(path) or self._now()
         self._failures.record(path).signature = BadSignature(
-            since, error.hides_changes, isinstance(error, ReportedSignatureFailure)
+            since, error.hides_changes, error.next_step, error.cause
         )
         if (row := self._index.get(path)) is not None and row.signature_failed_at != since:
             self._index.put(msgspec.structs.replace(row, signature_failed_at=since))
@@ -74,15 +74,13 @@ class SignatureFailures:
             return reported_at - TOLERATED_FOR  # a hub reports a failure only after that time
         return self._own_since(path)
 
-    def next_step(self, path: str) -> str:
-        """Return the advice for a file's failure."""
-        seen = self._failures.get(path).signature
-        is_own = self._own_since(path) and not (seen and seen.is_reported)
-        return self._trust.next_step if is_own else ReportedSignatureFailure.NEXT_STEP
-
     def error(self, path: str) -> SignatureFailure:
         """Return the cause and the next step of a file's failure."""
-        return SignatureFailure(self.next_step(path))
+        if self._own_since(path) is None:
+            return ReportedSignatureFailure()
+        if (seen := self._failures.get(path).signature) is None:  # another member saw it
+            return SignatureFailure(self._trust.next_step)
+        return SignatureFailure(seen.next_step, seen.cause)
 
     def _reported_at(self, path: str) -> datetime | None:
         return row.failure_reported_at if (row := self._index.get(path)) else None

@@ -15,6 +15,7 @@ from hexhub.errors import (
     BadUpstreamResponse,
     Unavailable,
 )
+from hexhub.formats.repository.key_chain import VerifiedFile
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.failures import Failures
 from hexhub.mirror.cache.fetch_coordinator import ValidatedFile
@@ -26,9 +27,8 @@ from hexhub.mirror.cache.policies import (
 )
 from hexhub.mirror.cache.rejections import LISTS, Rejections
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.client.upstream import Upstream
-from hexhub.schema import CachedFile
+from hexhub.schema import CachedFile, FileAdmission
 from hexhub.storage import Spooled, Storage, open_referenced
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.caches.unstored import HELD_FOR_S, OpenFile
@@ -47,8 +47,10 @@ class FileStorer:
         freshness: Freshness,
         failures: Failures,
         rejections: Rejections,
+        admission: FileAdmission,
         clock: Clock,
     ) -> None:
+        self._admission = admission
         self._upstream = upstream
         self._index = index
         self._storage = storage
@@ -77,15 +79,14 @@ class FileStorer:
         lost: bool,
     ) -> CachedFile:
         """Verify and store a download, and return its row. Raises BadUpstreamResponse."""
-        if old and old.checksum == fetched.checksum and not must_verify(old, policy, fetched.info):
-            if not lost:
+        if old and old.checksum == fetched.checksum:
+            if fetched.verified is not None:
+                old = self.record_signer(old, fetched.verified)
+            if lost:
+                await self.restore(old, policy, fetched, settle)
+            else:
                 self._freshness.record_etag(old, fetched.etag)
-                return old
-            if old.admission or not policy.is_signed:  # or else the key may have changed
-                self._failures.get(path).is_unreadable = False
-                serve = partial(settle, old) if settle else None
-                await self._store_or_serve(old, fetched.held, serve, early=policy.early)
-                return old
+            return old
         try:
             verified = await policy.verify(path, fetched, old)
         except BadUpstreamResponse as error:
@@ -99,6 +100,32 @@ class FileStorer:
         if lost and old is not None:
             self._storage.damage.discard(old.checksum)
         return row
+
+    async def restore(
+        self,
+        row: CachedFile,
+        policy: CachePolicy,
+        fetched: Fetched,
+        settle: Callable[[CachedFile], None] | None = None,
+    ) -> None:
+        """Store the lost object of a cached file again."""
+        self._failures.get(row.path).is_unreadable = False
+        serve = partial(settle, row) if settle else None
+        await self._store_or_serve(row, fetched.held, serve, early=policy.early)
+
+    def record_signer(self, row: CachedFile, verified: VerifiedFile) -> CachedFile:
+        """Record that a cached registry file was verified again, and return its row."""
+        current = self._index.get_any(row.path)
+        current = current if current and current.checksum == row.checksum else None
+        new = replace(
+            current or row,
+            admission=self._admission,
+            signer=verified.signer,
+            payload_hash=verified.payload_hash,
+        )
+        if current and new != current and not self._index.is_storing(current):
+            self._index.put(new)
+        return new
 
     def _with_origin(self, row: CachedFile, policy: CachePolicy) -> CachedFile:
         if (previous := self._index.get_any(row.path)) is not None:
@@ -122,7 +149,9 @@ class FileStorer:
             fetched_at=at,
             retained=verified.retained if verified else None,
             summary=verified.summary if verified else None,
-            admission=verified.admission if verified else None,
+            admission=self._admission if verified else None,
+            signer=fetched.verified.signer if fetched.verified else None,
+            payload_hash=fetched.verified.payload_hash if fetched.verified else None,
             failure_reported_at=at if fetched.info.reports_failure else None,
         )
 
@@ -228,14 +257,16 @@ class FileStorer:
 
         `fetched_at` is when the file was fetched from the upstream. Raises BadUpstreamResponse.
         """
-        old = self._index.get(path)
+        old, is_stored = self._index.get(path), False
         if old is not None and old.checksum == fetched.checksum:
             try:
                 await open_referenced(self._storage, old.checksum)
             except Damaged:
                 await self._store_import(fetched.held, fetched.checksum)
-                return old, True
-            return old, False
+                is_stored = True
+            if fetched.verified is not None and fetched.verified.signer is not None:
+                old = self.record_signer(old, fetched.verified)
+            return old, is_stored
         verified = await policy.verify(path, fetched, old)
         self._failures.discard(path)
         self._freshness.validations.discard(path)
@@ -271,10 +302,3 @@ class FileStorer:
                 self._small.put(row.checksum, body)
             self._index.put(row, own)
         settle(row)
-
-
-def must_verify(row: CachedFile, policy: CachePolicy, info: ResponseInfo) -> bool:
-    """Whether a response with unchanged content is not enough to confirm a file."""
-    if row.admission is None:  # its own signature may be the one that failed
-        return row.signature_failed_at is not None
-    return policy.is_signed and row.admission.tls_only and not info.over_tls

@@ -112,7 +112,7 @@ class Group(Counts, gc=False):
     is_transferred: bool = False
     """Whether any file came from a complete mirror's export."""
     admitted_like: CachedFile | None = None
-    """For an entry or `versions`, a shared row with the same admission and upstream URL."""
+    """For an entry or `versions`, a shared row with the same admission, upstream URL and signer."""
     versions: str | None = None
     """The tarballs' versions, separated by spaces, unless one is removed or admitted differently."""
 
@@ -254,7 +254,7 @@ class CacheTotals:
                 start = len(folder) + len(name) + 1
                 new.versions = " ".join([row.path[start : -len(".tar")] for row in rows])
             if folder == ENTRIES or new.versions:
-                key_of_sample = (first.admission, first.upstream)
+                key_of_sample = (first.admission, first.upstream, first.signer)
                 new.admitted_like = self._samples.setdefault(key_of_sample, first)
 
 

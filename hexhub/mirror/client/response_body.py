@@ -10,6 +10,7 @@ from aiohttp import ClientError, ClientResponse
 
 from hexhub.errors import TooLarge
 from hexhub.formats.crypto.checksum import sha256
+from hexhub.formats.repository.key_chain import VerifiedFile
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.client.retries import Retryable
 from hexhub.storage import Spooled
@@ -31,6 +32,14 @@ class Fetched:
     etag: str | None
     content_type: str | None = None
     info: ResponseInfo = NO_INFO
+    verified: VerifiedFile | None = None
+    """Set for a registry file, once `Trust` has admitted it."""
+
+    @property
+    def signed(self) -> VerifiedFile:
+        """The result of that admission, which precedes every other check of a registry file."""
+        assert self.verified is not None
+        return self.verified
 
     @classmethod
     def small(

@@ -7,6 +7,7 @@ from typing import Literal, TypeAlias
 
 from yarl import URL
 
+from hexhub.formats.configuration.upstream_options import VerifyMode
 from hexhub.schema import PUBLIC
 
 Site: TypeAlias = Literal["repo", "api", "builds"]
@@ -33,8 +34,7 @@ class UpstreamSettings:
     """The bytes per minute for files that no client has requested yet."""
     complete: bool = False
     """Whether the complete mirror is turned on. It applies only to the public upstream."""
-    wants_tls: bool = False
-    """Whether HEXHUB_UPSTREAM_VERIFY is `tls`."""
+    verify: VerifyMode = "signature"
     ca_file: Path | None = None
     offline: bool = False
     paused: bool = False

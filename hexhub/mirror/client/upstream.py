@@ -31,8 +31,10 @@ from hexhub.errors import (
     NotFound,
     ReportedSignatureFailure,
     TooLarge,
+    Unavailable,
     Unreachable,
 )
+from hexhub.formats.repository.key_chain import ChainError, Check
 from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.health.member_health import Watch, unwatched
 from hexhub.mirror.client import hub_wait, refusal_messages, response_info, retries
@@ -221,7 +223,7 @@ class Upstream:
         etag: str | None = None,
         accept: str | None = None,
         urgent: bool = True,
-        unchanged: Callable[[ResponseInfo], T | None] = lambda info: None,
+        unchanged: Callable[[ResponseInfo], Awaitable[T | None]] | None = None,
         progress: Progress | None = None,
         is_read_ahead: bool = False,
     ) -> T | None:
@@ -258,7 +260,7 @@ class Upstream:
                     lane = "large archive"
                     return await send()
                 if isinstance(fetched, ResponseInfo):
-                    result = unchanged(fetched)
+                    result = await unchanged(fetched) if unchanged else None
                 else:
                     result = await self._consume(fetched, take)
             if site == "repo":
@@ -408,6 +410,31 @@ class Upstream:
         except (TimeoutError, Retryable):
             raise Unreachable("the upstream's public key is unavailable") from None
 
+    async def fetch_key_list(self, path: str) -> bytes:
+        """Download a key list. Raises Unreachable, or ChainError if the upstream refuses it.
+
+        A response waits for this, so it needs no connection slot, and affects no circuit breaker.
+        """
+        is_failing = self.circuit.state == "open" or self.list_circuit.is_paused
+        if self.settings.offline or self.settings.key_unknown or is_failing:
+            raise Unreachable(f"{path}: upstream requests are suspended")
+
+        async def send() -> bytes:
+            async with asyncio.timeout(self.settings.timeout_s), AsyncExitStack() as stack:
+                fetched = await self._request("repo", path, stack, SMALL, {}, is_timed=False)
+                assert isinstance(fetched, Fetched)  # the request has no ETag
+                return fetched.read()
+
+        try:
+            return await retries.retry(send, self.settings, self._clock)
+        except (Retryable, TimeoutError, Unavailable) as error:
+            raise Unreachable(f"{path} is unavailable: {str(error) or 'timeout'}") from None
+        except (NotFound, KeyRejected) as error:
+            problem = f"the upstream returned status {getattr(error, 'status', 404)} for {path}"
+        except BadUpstreamResponse as error:
+            problem = f"{path}: {error}"
+        raise ChainError(Check.KEY_LIST_UNAVAILABLE, problem)
+
     async def _consume(self, fetched: Fetched, take: Callable[[Fetched], Awaitable[T]]) -> T:
         try:
             return await take(fetched)
@@ -502,12 +529,14 @@ class Upstream:
         is_timed: bool = True,
     ) -> Fetched | ResponseInfo:
         """The caller limits the total time. `count` receives the size of each piece of an archive."""
-        base = self.settings.root_url if path in KEY_LISTS else self.settings.urls[site]
+        base, credentials = self.settings.urls[site], self.settings.credentials(site)
+        if path in KEY_LISTS and self.name != PUBLIC:  # an organization's key is not for its server
+            base, credentials = self.settings.root_url, {}
         url, redirects = URL(f"{base}/{path}", encoded=True), list[URL]()
         request = self._client.open(
             "GET",
             url,
-            headers=headers | self.settings.credentials(site),
+            headers=headers | credentials,
             redirects=REDIRECTS_MAX,
             on_redirect=redirects.append,
             timeout=self.limits.socket_timeouts(is_archive=count is not None),
@@ -525,7 +554,7 @@ class Upstream:
                     end_wait(response.status)
                     self.has_sent_hub_header |= HUB_HEADER in response.headers
                     self.has_sent_relay_header |= RELAY_HEADER in response.headers
-                    info = response_info.describe(url, redirects, response.headers)
+                    info = response_info.describe(response.headers)
                     if response.status == 304 and "If-None-Match" in headers:
                         return info
                     if response.status == 429 and site == "repo":

@@ -55,7 +55,6 @@ class Coverage:
         self._revision: Callable[[], object] = lambda: (
             names.changes,
             rules.changes,
-            files.trust.wants_tls,
         )
         self._lock = asyncio.Lock()
         self.changed = asyncio.Event()

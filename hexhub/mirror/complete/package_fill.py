@@ -23,7 +23,7 @@ from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.verdicts import UpstreamVerdicts
 from hexhub.mirror.toolchains.installs import Installers
 from hexhub.runtime.task_runner import describe, for_each
-from hexhub.schema import CachedFile, FileAdmission
+from hexhub.schema import CachedFile
 
 HELD_COPY_MAX_AGE = timedelta(seconds=5)
 """An entry that waited longer for its tarballs is requested again, because it may lack an advisory."""
@@ -75,7 +75,7 @@ class PackageFill:
             attempts |= {gap.path: describe(error) for gap in gaps if gap.path not in attempts}
             return
         releases = {each.version: each for each in reversed(package.releases)}
-        download = partial(self._tarball, name, row, row.admission, priority, attempts)
+        download = partial(self._tarball, name, row, priority, attempts)
         await for_each(filter(None, map(releases.get, versions)), download, width)
 
     async def _read_entry(
@@ -109,10 +109,10 @@ class PackageFill:
         async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified | None:
             await connection.aclose()  # the tarballs need it
             received_at, files = self._cache.now(), self._files
-            new, admission = await files.on_thread(partial(files.admit_package, fetched, name))
+            new = await files.decode_fetched(fetched, name)
             before = await files.previous_entry(old)
             for release in _added_releases(before.package, new) if before else ():
-                if not await self._tarball(name, old, admission, priority, attempts, release):
+                if not await self._tarball(name, old, priority, attempts, release):
                     raise Unavailable(f"the entry awaits the tarball of {release.version}")
             await self._index.wait_until_all_stored()
             current = self._index.get(path)
@@ -130,7 +130,6 @@ class PackageFill:
         self,
         name: str,
         entry: CachedFile | None,
-        admission: FileAdmission | None,
         priority: Priority,
         attempts: Attempts,
         release: wire.RegistryRelease,
@@ -145,7 +144,7 @@ class PackageFill:
             current = self._index.get(entry_path(name))
             is_unchanged = entry and current and entry.checksum == current.checksum
             if is_unchanged and fetched.checksum == release.outer_checksum:
-                return Verified(admission or self._files.trust.by_signature)
+                return Verified()
             if is_unchanged:
                 raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
             return await self._files.tarball.verify(path, fetched, old)

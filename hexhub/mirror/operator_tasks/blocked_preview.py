@@ -59,9 +59,11 @@ class Preview:
     unchecked: list[CachedRelease] = field(default_factory=list)
 
 
-async def preview(view: View, read: ReadObject, trust: UpstreamTrust, now: datetime) -> Preview:
+async def preview(
+    view: View, read: ReadObject, trust: UpstreamTrust, now: datetime, *, has_public: bool
+) -> Preview:
     """Evaluate every upstream's cache."""
-    loaders: dict[str, LoadTrust] = {PUBLIC: trust.of_public} if trust.has_public else {}
+    loaders: dict[str, LoadTrust] = {PUBLIC: trust.of_public} if has_public else {}
     loaders |= {row.name: partial(trust.of_named, row) for row in view.scan(NamedUpstream)}
     caches = {name: _StoredCache(view, read, name, load) for name, load in loaders.items()}
     pending = [each for name in {PUBLIC, *caches} for each in _releases_with_rules(view, name)]

@@ -6,7 +6,8 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Iterable
 from contextlib import aclosing, suppress
-from datetime import datetime
+from datetime import datetime, timedelta
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
@@ -17,7 +18,6 @@ from hexhub.formats.repository.transfer_batch import TransferredFile
 from hexhub.mirror.cache.totals import ENTRIES, group_of
 from hexhub.mirror.complete.status import State
 from hexhub.mirror.signatures.list_agreement import CDN_LAG
-from hexhub.mirror.signatures.trust import is_tls_only
 from hexhub.runtime.task_runner import for_each
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
@@ -96,6 +96,8 @@ async def read_batch(
     """
     index, wanted = mirror.index, defaultdict[str, list[CachedFile]](list)
     paths = list(dict.fromkeys(paths))
+    packages = dict.fromkeys(group_of(path)[1] for path in paths)
+    await for_each(packages, partial(_confirm, mirror), CONCURRENCY)
     for path, row in zip(paths, await time_slices.gather(map(index.get, paths)), strict=True):
         tarballs = wanted[group_of(path)[1]]
         if row is not None and path.startswith("tarballs/"):
@@ -116,13 +118,21 @@ async def read_batch(
         at = mirror.cache.freshness.validated_at(entry)
         # An import takes a release that later lists lack for a removal, but they may only lag.
         at = lists_at if lists_at - CDN_LAG < at < lists_at else at
-        files.append(TransferredFile(entry.path, body, at, entry.etag, is_tls_only(entry)))
+        files.append(TransferredFile(entry.path, body, at, entry.etag))
         files += (
-            TransferredFile(row.path, bodies[row.path], row.fetched_at, row.etag, is_tls_only(row))
+            TransferredFile(row.path, bodies[row.path], row.fetched_at, row.etag)
             for row in wanted[name]
             if row.checksum in listed and row.path in bodies
         )
     return files
+
+
+async def _confirm(mirror: Mirror, name: str) -> None:
+    """The importing hub would refuse an unconfirmed entry, and with it the package's tarballs."""
+    row = mirror.index.get(entry_path(name))
+    if row and not mirror.trust.is_confirmed(row) and not await mirror.unconfirmed.confirm(row):
+        with suppress(HubError):
+            await mirror.cache.refresh(row.path, await mirror.policies.of(row.path), timedelta())
 
 
 async def _read_all(mirror: Mirror, storage: Storage, rows: list[CachedFile]) -> dict[str, bytes]:

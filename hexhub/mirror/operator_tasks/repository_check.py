@@ -6,7 +6,7 @@ Many vendors have no lists, and some protect only their tarballs, so the test do
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Literal, TypeVar
@@ -110,14 +110,14 @@ def _key_failure(
 
 
 async def _listed(upstream: Upstream, trust: Trust) -> list[str]:
-    def read(fetched: Fetched) -> list[str]:
-        repository, entries = registry_chunks.split(_payload(fetched, trust))
+    def read(payload: bytes) -> list[str]:
+        repository, entries = registry_chunks.split(payload)
         _require_name(upstream, repository)
         return list(entries)
 
     no_list = "it has no package list, so name one of its packages (--package)"
     try:
-        names = await _fetch(upstream, "names", read, verification.RESOURCE_SIZE_MAX)
+        names = await _fetch_signed(upstream, trust, "names", read)
     except KeyRejected as error:
         raise _key_failure(upstream, error) from None
     except NotFound as error:
@@ -129,12 +129,12 @@ async def _listed(upstream: Upstream, trust: Trust) -> list[str]:
 
 
 async def _verify_package(upstream: Upstream, trust: Trust, name: str) -> Outcome:
-    def read(fetched: Fetched) -> wire.RegistryPackage:
-        package = wire.decode_package(_payload(fetched, trust))
+    def read(payload: bytes) -> wire.RegistryPackage:
+        package = wire.decode_package(payload)
         _require_name(upstream, package.repository)
         return package
 
-    package = await _fetch(upstream, entry_path(name), read, verification.RESOURCE_SIZE_MAX)
+    package = await _fetch_signed(upstream, trust, entry_path(name), read)
     if not package.releases:
         raise NotFound
     # A license often ends at a date or a major version, so the attempts span the history.
@@ -177,15 +177,26 @@ async def _verify_tarball(
         raise _Failure("url", f"{path} does not match its checksum in the signed registry")
 
 
-def _payload(fetched: Fetched, trust: Trust) -> bytes:
-    body = fetched.read()
-    if not body.startswith(b"\x1f\x8b"):
-        raise _Failure("url", "the response is not a Hex registry file: check the URL and the key")
-    try:
-        return trust.admit(body, over_tls=fetched.info.over_tls)[0]
-    except BadUpstreamResponse as error:
-        message = f"the registry does not verify with the public key {trust.fingerprint} ({error})"
-        raise _Failure("public_key", message) from None
+async def _fetch_signed(
+    upstream: Upstream, trust: Trust, path: str, read: Callable[[bytes], T]
+) -> T:
+    """Like `_request`, for the verified payload of a registry file."""
+
+    async def take(fetched: Fetched) -> T:
+        body = await asyncio.to_thread(fetched.read)
+        if not body.startswith(b"\x1f\x8b"):
+            raise _Failure(
+                "url", "the response is not a Hex registry file: check the URL and the key"
+            )
+        try:
+            file = await trust.admit(path, lambda: body, len(body), fetched.info.freshness)
+        except BadUpstreamResponse as error:
+            keys = "its root keys" if trust.chain else f"the public key {trust.fingerprint}"
+            message = f"the registry does not verify with {keys} ({error})"
+            raise _Failure("url" if trust.chain else "public_key", message) from None
+        return await asyncio.to_thread(read, file.payload)
+
+    return await _request(upstream, path, take, verification.RESOURCE_SIZE_MAX)
 
 
 def _require_name(upstream: Upstream, signed: str) -> None:
@@ -195,11 +206,13 @@ def _require_name(upstream: Upstream, signed: str) -> None:
 
 
 async def _fetch(upstream: Upstream, path: str, read: Callable[[Fetched], T], size_max: int) -> T:
+    return await _request(upstream, path, lambda each: asyncio.to_thread(read, each), size_max)
+
+
+async def _request(
+    upstream: Upstream, path: str, take: Callable[[Fetched], Awaitable[T]], size_max: int
+) -> T:
     """Raises _Failure, and NotFound, KeyRejected and Unreachable, which the caller explains."""
-
-    async def take(fetched: Fetched) -> tuple[T]:
-        return (await asyncio.to_thread(read, fetched),)
-
     try:
         found = await upstream.fetch("repo", path, take, size_max=size_max)
     except (NotFound, KeyRejected, Unreachable):
@@ -207,7 +220,7 @@ async def _fetch(upstream: Upstream, path: str, read: Callable[[Fetched], T], si
     except HubError as error:
         raise _Failure("url", str(error)) from None
     assert found is not None  # the request is not conditional
-    return found[0]
+    return found
 
 
 async def fetch_public_key(upstream: Upstream, fingerprint: str) -> RSAPublicKey:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -13,16 +13,13 @@ import msgspec
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.repository import registry_chunks
+from hexhub.formats.repository.key_chain import VerifiedFile
 from hexhub.formats.repository.resource_path import entry_path
 from hexhub.formats.text.plurals import pluralize
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.settings import Site
 from hexhub.mirror.registry.verified_files import DOCUMENT_SIZE_MAX
 from hexhub.mirror.signatures import verification
-from hexhub.mirror.signatures.trust import (
-    TLS_SETTING,
-)
-from hexhub.schema import FileAdmission
 
 if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
@@ -56,17 +53,23 @@ async def run_checks(mirror: Mirror) -> list[CheckResult]:
         circuit.try_now()
     names: list[str] = []
 
+    async def admit(path: str, fetched: Fetched) -> tuple[VerifiedFile, str]:
+        file = await mirror.trust.admit(path, fetched.read, fetched.size, fetched.info.freshness)
+        key = f"the signing key {file.signer[:16]}" if file.signer else mirror.trust.fingerprint
+        return file, f"signature verified with {key}"
+
     async def listed(fetched: Fetched) -> str:
-        entries, admission = await mirror.verified.on_thread(lambda: _names(mirror, fetched))
+        file, result = await admit("names", fetched)
+        entries = await mirror.verified.on_thread(lambda: _names(mirror, file.payload))
         first = list(entries)[:200]
         withheld = mirror.names.withheld_among(first)
         names.extend(name for name in first if name not in withheld)
-        return f"{len(entries):,} names, {_describe(admission)}"
+        return f"{len(entries):,} names, {result}"
 
     async def package(fetched: Fetched) -> str:
-        files = mirror.verified
-        entry, admission = await files.on_thread(lambda: files.admit_package(fetched, names[0]))
-        return f"{pluralize(len(entry.releases), 'release')}, {_describe(admission)}"
+        file, result = await admit(entry_path(names[0]), fetched)
+        entry = await mirror.verified.decode_fetched(replace(fetched, verified=file), names[0])
+        return f"{pluralize(len(entry.releases), 'release')}, {result}"
 
     trials = [await _run_check(mirror, "Names", "repo", "names", listed)]
     if names:
@@ -113,17 +116,10 @@ async def _run_check(
     return CheckResult(what, address, outcome, summary, time.perf_counter() - began, size)
 
 
-def _describe(admission: FileAdmission) -> str:
-    if admission.tls_only:
-        return f"no valid signature; admitted by {TLS_SETTING}"
-    return f"signature verified with {admission.key}"
-
-
-def _names(mirror: Mirror, fetched: Fetched) -> tuple[dict[str, bytes], FileAdmission]:
-    payload, admission = mirror.verified.admit(fetched)
+def _names(mirror: Mirror, payload: bytes) -> dict[str, bytes]:
     repository, entries = registry_chunks.split(payload)
     verification.verify_repository(repository, mirror.upstream.name)
-    return entries, admission
+    return entries
 
 
 async def _document(fetched: Fetched) -> str:

@@ -34,6 +34,7 @@ from hexhub.schema import PUBLIC
 if TYPE_CHECKING:
     from hexhub.mirror.cache.cache_index import CacheIndex
     from hexhub.mirror.client.upstream import Upstream
+    from hexhub.mirror.registry.transparent_use import TransparentUse
     from hexhub.mirror.registry.verified_files import VerifiedFiles
     from hexhub.schema import CachedFile
 
@@ -65,9 +66,11 @@ class ListPoller:
         cache: FileCache,
         files: VerifiedFiles,
         mode: CompleteMode,
+        transparent_use: TransparentUse,
         on_confirmed: Callable[[datetime], None],
     ) -> None:
         self._mode = mode
+        self._transparent_use = transparent_use
         self._index = index
         self._cache = cache
         self._upstream = upstream
@@ -122,6 +125,11 @@ class ListPoller:
         polled = self._polled
         return polled is not None and timedelta() <= self._now() - polled.as_of < CURRENT_FOR
 
+    @property
+    def renews_headers(self) -> bool:
+        """Whether clients of the transparent mirror need current freshness headers."""
+        return self._files.trust.requires_header and self._transparent_use.needs_headers
+
     def listing(self, name: str) -> int | None:
         """Identify what the polled lists say about a package; None if they lack it."""
         if (polled := self._polled) is None or name not in polled.versions:
@@ -131,9 +139,9 @@ class ListPoller:
     async def confirmation(self, path: str) -> Confirmation | None:
         """Return a cached package and the time of the lists, if current lists confirm it."""
         row = self._index.get(path) if self.is_current else None
-        if row is None or (
-            self._cache.freshness.age(row) >= CONFIRMS_FOR and not self._mode.is_active
-        ):
+        if row is None or not self._files.trust.is_confirmed(row):
+            return None
+        if self._cache.freshness.age(row) >= CONFIRMS_FOR and not self._mode.is_active:
             return None
         if (agreement := await self.agreement(row, remember=True)) is None:
             return None
@@ -243,7 +251,9 @@ class ListPoller:
             return False
         uses = (self._used_at, self._index.recorded_use(USE_MARKER))
         is_unused = all(used is None or now - used >= IDLE_AFTER for used in uses)
-        self._is_idle = is_unused and not (self._mode.is_enabled or self.is_followed)
+        self._is_idle = is_unused and not (
+            self._mode.is_enabled or self.is_followed or self.renews_headers
+        )
         return not self._is_idle
 
     async def _update(self) -> None:

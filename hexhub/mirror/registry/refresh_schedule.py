@@ -17,6 +17,7 @@ from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.freshness import Freshness
 from hexhub.mirror.cache.policies import PEER_MAX_AGE
 from hexhub.mirror.registry.list_poller import IDLE_AFTER, PACKAGES, ListPoller
+from hexhub.mirror.registry.transparent_use import RELAYED_FOR
 from hexhub.mirror.signatures.list_agreement import CDN_LAG, Agreement
 from hexhub.schema import PUBLIC, CachedFile
 
@@ -30,6 +31,8 @@ REVALIDATE_AFTER = timedelta(minutes=50)
 """For an entry that was used within `IDLE_AFTER`. It precedes `CONFIRMS_FOR`."""
 WITH_ADVISORIES = timedelta(minutes=59)
 """A complete mirror's interval for the other entries that the lists never confirm."""
+RENEW_HEADER_AFTER = timedelta(hours=12)
+"""For an entry that was used within `RELAYED_FOR`. hex.pm's header lasts twice as long."""
 WEEK_S = 7 * 24 * 3600
 BATCH_ROWS = 50
 
@@ -45,6 +48,15 @@ class Due(NamedTuple):
     agreement: Agreement | None
 
 
+class _Scope(NamedTuple):
+    """The conditions of the last scan of all entries."""
+
+    is_refresher: bool
+    is_complete: bool
+    is_offline: bool
+    renews_headers: bool
+
+
 class RefreshSchedule:
     def __init__(
         self, index: CacheIndex, freshness: Freshness, poller: ListPoller, mode: CompleteMode
@@ -54,8 +66,7 @@ class RefreshSchedule:
         self._poller = poller
         self._mode = mode
         self._changed: set[str] = set()
-        self._scope: tuple[bool, bool, bool] | None = None
-        """Whether the last scan was for the refreshing member, a complete mirror and a pause."""
+        self._scope: _Scope | None = None
         self._due_at: dict[str, datetime] = {}
         """A lower bound, because a validation that finds no change is not announced."""
         self._requested_at: dict[str, datetime] = {}
@@ -73,7 +84,12 @@ class RefreshSchedule:
         """Return the entries that are due."""
         requests, self._poller.requests = self._poller.requests, {}
         self._requested_at |= requests
-        scope = (is_refresher, self._mode.is_active, self._index.is_offline())
+        scope = _Scope(
+            is_refresher,
+            self._mode.is_active,
+            self._index.is_offline(),
+            self._poller.renews_headers,
+        )
         if scope != self._scope:
             self._scope = scope
             self._due_at.clear()
@@ -97,11 +113,13 @@ class RefreshSchedule:
         return await self._examine(row, now)
 
     async def _examine(self, row: CachedFile, now: datetime) -> Due | None:
-        path, is_refresher = row.path, bool(self._scope and self._scope[0])
+        path, scope = row.path, self._scope
+        is_refresher = scope is not None and scope.is_refresher
         uses = (self._requested_at.get(path), self._index.recorded_use(path))
         used_at = max(filter(None, uses), default=None)
+        is_relayed = scope and scope.renews_headers and used_at and now - used_at < RELAYED_FOR
         used_at = used_at if used_at and now - used_at < IDLE_AFTER else None
-        if not (is_refresher or used_at):
+        if not (is_refresher or used_at or is_relayed):
             return None
         if (agreement := await self._poller.agreement(row)) is None:
             self._changed.add(path)
@@ -110,6 +128,8 @@ class RefreshSchedule:
             return None
         checked_at = self._freshness.checked_at(row)
         times = list(self._for_use(path, agreement, checked_at, used_at, now)) if used_at else []
+        if is_relayed:
+            times.append((checked_at + RENEW_HEADER_AFTER, RENEW_HEADER_AFTER))
         if is_refresher and agreement is not None:
             later = self._for_changes(row, agreement, checked_at, now)
             times += ((at, max(PEER_MAX_AGE, now - at)) for at in later)

@@ -24,6 +24,7 @@ from hexhub.mirror.client.response_body import SMALL, Fetched
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.list_entries import ListEntries
 from hexhub.mirror.signatures.signed_lists import SignedLists, omitted_versions, versions_entry
+from hexhub.mirror.signatures.trust import OFF_LOOP_SIZE
 from hexhub.mirror.signatures.verification import RolledBack
 from hexhub.runtime import allocator
 from hexhub.runtime.single_flight import SingleFlight
@@ -35,8 +36,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-OFF_LOOP_SIZE = 16 * 1024
-"""Bodies above this many bytes are inflated and read on a thread."""
 DECODED_MAX = 2000
 """Size of the cache of decoded packages."""
 UNREADABLE_FOR = timedelta(seconds=30)
@@ -77,19 +76,14 @@ class SignedFiles:
             verify=self._verify_fetched_list,
             is_list=True,
             is_signed=True,
-            has_headers=True,
         )
 
-    def admit(self, fetched: Fetched) -> tuple[bytes, FileAdmission]:
-        """Verify a new registry file, and return its payload. Raises BadUpstreamResponse."""
-        return self.trust.admit(fetched.read(), over_tls=fetched.info.over_tls)
-
-    def admit_package(
-        self, fetched: Fetched, name: str
-    ) -> tuple[wire.RegistryPackage, FileAdmission]:
-        """Verify and decode a new registry entry. Raises BadUpstreamResponse."""
-        payload, admission = self.admit(fetched)
-        return verification.verify_package(payload, name, self._repository), admission
+    async def decode_fetched(self, fetched: Fetched, name: str) -> wire.RegistryPackage:
+        """Decode an admitted registry entry, and check its names. Raises BadUpstreamResponse."""
+        payload = fetched.signed.payload
+        return await self._if_large(
+            lambda: verification.verify_package(payload, name, self._repository), fetched.size
+        )
 
     async def _verify_fetched_list(
         self, path: str, fetched: Fetched, old: CachedFile | None
@@ -103,7 +97,8 @@ class SignedFiles:
         self, path: str, fetched: Fetched, old: CachedFile | None
     ) -> tuple[Verified, dict[str, set[str]]]:
         """Verify a list. Also return the versions that it no longer has, by package."""
-        payload, admission = await self.on_thread(lambda: self.admit(fetched))
+        payload = fetched.signed.payload
+        is_evidence = old is not None and self.trust.is_rollback_evidence(old, fetched.signed)
         before = listed = None
         if old is not None:
             try:
@@ -119,8 +114,9 @@ class SignedFiles:
                 return new, {}, None
             changed = new.changed_since(before)
             omitted = omitted_versions(before, new, changed) if path == "versions" else {}
-            if path == "versions" and new.is_partial:
-                return new, omitted, None  # only omissions reveal a rollback of this list
+            # Only omissions reveal a rollback of `versions`.
+            if not is_evidence or (path == "versions" and new.is_partial):
+                return new, omitted, None
             # Packages that `names` no longer lists are confirmed removals.
             compared = (n for n in changed if listed is None or not listed.proves_absent(n))
             try:
@@ -141,7 +137,7 @@ class SignedFiles:
         self._lists[path] = (fetched.checksum, entries)
         if fetched.size > SMALL:
             await self.on_thread(allocator.release_free_memory)  # several megabytes of buffers
-        return Verified(admission), omitted
+        return Verified(), omitted
 
     async def read(self, row: CachedFile) -> bytes:
         """The bytes of a cached file. Raises Unavailable."""

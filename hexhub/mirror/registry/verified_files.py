@@ -14,7 +14,7 @@ import msgspec
 from cachetools import LRUCache
 
 from hexhub.domain.rules.known_package import EntryEvidence
-from hexhub.errors import BadUpstreamResponse, HubError, SignatureFailure
+from hexhub.errors import BadUpstreamResponse, HubError
 from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.formats.packages.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX
@@ -32,11 +32,8 @@ from hexhub.mirror.registry.package_facts import PackageFacts
 from hexhub.mirror.registry.signed_files import DECODED_MAX, SignedFiles
 from hexhub.mirror.registry.upstream_removals import UpstreamRemovals
 from hexhub.mirror.signatures import list_agreement, verification
-from hexhub.mirror.signatures.trust import (
-    is_tls_only,
-    unverified_payload,
-)
-from hexhub.schema import CachedFile, FileAdmission
+from hexhub.mirror.signatures.trust import unverified_payload
+from hexhub.schema import CachedFile
 
 if TYPE_CHECKING:
     from hexhub.storage import Storage
@@ -59,8 +56,8 @@ class VerifiedFiles(SignedFiles):
         detection: HubDetection,
     ) -> None:
         super().__init__(index, cache, storage, small, detection)
-        self._downloaded: LRUCache[str, tuple[bytes, FileAdmission | None]] = LRUCache(DECODED_MAX)
-        """The checksum and admission of each package's latest verified download."""
+        self._downloaded: LRUCache[str, bytes] = LRUCache(DECODED_MAX)
+        """The checksum of each package's latest verified download."""
         self.facts = PackageFacts(index, cache, self, facts)
         self.removals = UpstreamRemovals(index, cache, self, self.facts, detection)
         self.on_omitted = self.removals.record_omitted
@@ -73,7 +70,7 @@ class VerifiedFiles(SignedFiles):
             removed=self.removals.evict_if_removed,
             early=True,
             is_signed=True,
-            has_headers=True,
+            differs=self._differs,
         )
         self.tarball = CachePolicy(
             site="repo",
@@ -118,20 +115,15 @@ class VerifiedFiles(SignedFiles):
         self.facts.store.put(peer_file.removals)
         folder, _, name = peer_file.row.path.partition("/")
         if folder == "packages":
-            self._downloaded[name] = (peer_file.row.checksum, peer_file.row.admission)
+            self._downloaded[name] = peer_file.row.checksum
 
     async def _verify_package(
         self, path: str, fetched: Fetched, old: CachedFile | None
     ) -> Verified:
         name = path.removeprefix("packages/")
-        try:
-            new, admission = await self._if_large(
-                lambda: self.admit_package(fetched, name), fetched.size
-            )
-        except SignatureFailure as error:
-            error.hides_changes = old is not None and await self._differs(old, fetched)
-            raise
-        before = await self.previous_entry(old)
+        new = await self.decode_fetched(fetched, name)
+        is_evidence = old is not None and self.trust.is_rollback_evidence(old, fetched.signed)
+        before = await self.previous_entry(old) if is_evidence else None
         try:
             with self._cache.rejections.accepting_lasting_rollback(path):
                 await self.removals.refuse_replay(before, new)
@@ -142,10 +134,10 @@ class VerifiedFiles(SignedFiles):
         if before is None:
             await self.removals.record_unlisted_tarballs(new, tarballs)
         self._remember(fetched.checksum, new)
-        self._downloaded[name] = (fetched.checksum, admission)
+        self._downloaded[name] = fetched.checksum
         now = self._cache.now()
         entry = EntryEvidence(new, fetched.checksum, now, now)
-        return await self.replace_entry(old, before, entry, admission, tarballs)
+        return await self.replace_entry(old, before, entry, tarballs)
 
     async def _differs(self, row: CachedFile, fetched: Fetched) -> bool:
         try:
@@ -166,7 +158,6 @@ class VerifiedFiles(SignedFiles):
         old: CachedFile | None,
         before: EntryEvidence | None,
         new: EntryEvidence,
-        admission: FileAdmission,
         tarballs: Mapping[str, CachedFile],
     ) -> Verified:
         """Record what an accepted entry changes."""
@@ -174,27 +165,22 @@ class VerifiedFiles(SignedFiles):
             self.removals.record_replacement(before, new)
         known = await self.facts.observe(old, [before, new] if before else [new])
         self.removals.update_tarballs(known, tarballs)
-        if before is None and not admission.tls_only:
+        if before is None:
             await self.record_earlier_key(new.package.name)
-        self._readmit_tarballs(new.package, admission, tarballs)
-        return Verified(
-            admission, legacy_flags.encode(known, new.at), list_agreement.summarize(new.package)
-        )
+        self._readmit_tarballs(new.package, tarballs)
+        return Verified(legacy_flags.encode(known, new.at), list_agreement.summarize(new.package))
 
     def _readmit_tarballs(
-        self,
-        package: wire.RegistryPackage,
-        admission: FileAdmission,
-        tarballs: Mapping[str, CachedFile],
+        self, package: wire.RegistryPackage, tarballs: Mapping[str, CachedFile]
     ) -> None:
-        """Let an entry verify the tarballs of another key or of TLS, without a new download."""
+        """Let an entry verify the tarballs of another key, without a new download."""
         for release in package.releases:
             cached = tarballs.get(release.version)
             row = self._index.get_any(cached.path) if cached else None
             if row is None or row.checksum != release.outer_checksum:
                 continue
-            if not self.trust.accepts(row) or (is_tls_only(row) and not admission.tls_only):
-                self._index.put(msgspec.structs.replace(row, admission=admission))
+            if not self.trust.accepts(row):
+                self._index.put(msgspec.structs.replace(row, admission=self.trust.admission))
 
     async def _verify_tarball(
         self, path: str, fetched: Fetched, old: CachedFile | None
@@ -203,17 +189,14 @@ class VerifiedFiles(SignedFiles):
         row = self._index.get(entry_path(name))
         package = await self.read_package(row) if row is not None else None
         version = rest.removesuffix(".tar")
-        wanted, admission = checksum_of(package, version), row.admission if row else None
-        if wanted is None:
+        if (wanted := checksum_of(package, version)) is None:
             # While storage fails, clients receive entries that are not in the index.
-            checksum, admission = self._downloaded.get(name, (b"", None))
-            if admission is None or not admission.tls_only or self.trust.accepts_tls:
-                wanted = checksum_of(self._decoded.get(checksum), version)
+            wanted = checksum_of(self._decoded.get(self._downloaded.get(name, b"")), version)
         if wanted is None:
             raise BadUpstreamResponse(f"{path}: there is no signed checksum for it")
         if fetched.checksum != wanted:
             raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
-        return Verified(admission or self.trust.by_signature)
+        return Verified()
 
     async def _verify_docs(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         """Docs are unsigned, so check the format to avoid caching a captive portal's page."""

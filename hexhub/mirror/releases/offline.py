@@ -74,7 +74,7 @@ class OfflineRegistry:
 
     def _package(self, name: str) -> _Package:
         # These affect every package.
-        basis = self._names.changes, self._files.trust.accepts_tls, self._hides_unrequested
+        basis = self._names.changes, self._hides_unrequested
         if basis != self._basis:
             self._basis, self._packages = basis, {}
         if name not in self._packages:

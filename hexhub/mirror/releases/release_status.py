@@ -22,12 +22,12 @@ from hexhub.formats.repository import partial_marks, registry as wire, resource_
 from hexhub.formats.repository.resource_path import entry_path, tarball_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
-from hexhub.mirror.cache.header_relay import HeaderRelay
 from hexhub.mirror.cache.policies import CacheResult
 from hexhub.mirror.client.hub_detection import HubDetection
 from hexhub.mirror.client.response_body import Fetched
 from hexhub.mirror.client.upstream import AccessDenied, Upstream
 from hexhub.mirror.registry.companions import Companions
+from hexhub.mirror.registry.header_relay import HeaderRelay
 from hexhub.mirror.registry.hosted_copies import CHECKED_WITHIN
 from hexhub.mirror.registry.list_poller import ListPoller
 from hexhub.mirror.registry.private_names import PACKAGE_NAME, PrivateNames
@@ -276,7 +276,9 @@ class ReleaseStatuses:
     def _is_confirmable(self, row: CachedFile) -> bool:
         """Whether the lists may stand in for the revalidation of this cached entry."""
         # An offline hub reports the age of its entries, and has no revalidation that could fail.
-        return not self._names.hosted_copies.is_offline and row.rejected_at is None
+        if self._names.hosted_copies.is_offline:
+            return False
+        return row.rejected_at is None and self._files.trust.is_confirmed(row)
 
     def signature_failure(self, status: ReleaseStatus) -> str | None:
         """Describe the signature failure that prevents the check of a release, if there is one."""

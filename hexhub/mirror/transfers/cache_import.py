@@ -11,13 +11,15 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 
 import msgspec
 
 from hexhub.domain.rules import release_facts
 from hexhub.domain.rules.known_package import EntryEvidence, State
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unreachable
-from hexhub.formats.repository import registry as wire, resource_path
+from hexhub.formats.repository import key_chain, registry as wire, resource_path
+from hexhub.formats.repository.key_chain import ChainError, Check
 from hexhub.formats.repository.registry_values import Contradiction
 from hexhub.formats.repository.transfer_batch import TransferredFile
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -25,13 +27,13 @@ from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.policies import CachePolicy, Verified
 from hexhub.mirror.cache.totals import group_of
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.registry import legacy_flags
 from hexhub.mirror.registry.upstream_removals import versions_of
 from hexhub.mirror.registry.verified_files import VerifiedFiles
 from hexhub.mirror.releases.release_status import ReleaseStatuses
 from hexhub.mirror.signatures import list_agreement, verification
 from hexhub.mirror.signatures.signed_lists import SignedLists, versions_entry
+from hexhub.mirror.signatures.trust import Waivers
 from hexhub.mirror.transfers.deferred_lists import DeferredLists, list_of
 from hexhub.mirror.transfers.file_result import FileResult, describe_rejection
 from hexhub.runtime.task_runner import for_each
@@ -40,6 +42,7 @@ from hexhub.schema import CachedFile, ReleaseFacts
 LISTS = ("names", "versions")
 PACKAGES = "packages/"
 CONCURRENCY = 64
+NO_WAIVERS = Waivers()
 REMOVED = "the upstream removed it"
 
 
@@ -73,7 +76,12 @@ class CacheImport:
             raise BadUpstreamResponse(f"{path}: the list with its checksum is missing") from None
 
     async def add_file(
-        self, path: str, fetched: Fetched, at: datetime, since: datetime | None = None
+        self,
+        path: str,
+        fetched: Fetched,
+        at: datetime,
+        since: datetime | None = None,
+        waivers: Waivers = NO_WAIVERS,
     ) -> FileResult:
         """Verify and cache a file that the upstream last confirmed `at`, unless it is outdated.
 
@@ -81,6 +89,7 @@ class CacheImport:
         """
         policy = await self.policy_of(path)
         async with self._lock:
+            fetched = await self._admit(path, policy, fetched, waivers)
             if listed := list_of(path):
                 return await self._add_toolchain_file(listed, path, policy, fetched, at)
             if path.startswith((PACKAGES, "tarballs/", "docs/")):
@@ -99,6 +108,37 @@ class CacheImport:
             if path == "versions" or self._lists_validated_at() != before:
                 await self._apply_lists()
             return result
+
+    async def add_key_lists(self, intermediate: bytes, signing: bytes) -> None:
+        """Verify and store an export's lists, unless the hub has newer ones.
+
+        A transfer may take weeks, and its time is unsigned, so expiry is ignored.
+        Raises ChainError, ClusterError.
+        """
+        if (chain := self._files.trust.chain) is None:
+            return
+        verify = partial(key_chain.verify_lists, chain.roots, intermediate, signing, now=None)
+        exported = await asyncio.to_thread(verify)
+        async with self._lock:
+            try:
+                await chain.accept(intermediate, signing, now=None)
+            except ChainError as error:
+                is_older = chain.lists and (
+                    exported.intermediate.version < chain.lists.intermediate.version
+                )
+                if error.check is not Check.KEY_LIST_ROLLBACK and not is_older:
+                    raise
+            await chain.save()
+
+    async def _admit(
+        self, path: str, policy: CachePolicy, fetched: Fetched, waivers: Waivers
+    ) -> Fetched:
+        if not policy.is_signed:
+            return fetched
+        admit = self._files.trust.admit_imported
+        return replace(
+            fetched, verified=await asyncio.to_thread(admit, path, fetched.read, waivers)
+        )
 
     async def _add_toolchain_file(
         self, listed: str, path: str, policy: CachePolicy, fetched: Fetched, at: datetime
@@ -135,27 +175,29 @@ class CacheImport:
         }
 
     async def add_batch(
-        self, files: Sequence[TransferredFile], *, trust_tls: bool
+        self, files: Sequence[TransferredFile], *, allow_rsa: bool, trust_tls: bool
     ) -> list[FileResult]:
         """Like `add_file`, for a complete mirror's entries and tarballs. Raises Unavailable."""
         results: list[FileResult] = []
         superseded: set[str] = set()
 
         async def add(file: TransferredFile) -> None:
-            path, info = file.path, ResponseInfo(over_tls=trust_tls and file.tls_only)
+            path, waivers = file.path, Waivers(allow_rsa, trust_tls and file.tls_only)
             try:
                 policy = await self._cache_policy(path)
                 if len(file.body) > policy.size_max:
                     raise BadUpstreamResponse(f"it has more than {policy.size_max} bytes")
                 add = self._add_package if path.startswith(PACKAGES) else self._add_archive
-                fetched = Fetched.small(file.body, file.etag, info=info)
+                fetched = await self._admit(
+                    path, policy, Fetched.small(file.body, file.etag), waivers
+                )
                 result = await add(path, replace(policy, is_transfer=True), fetched, file.at)
                 self._index.retain(path)
             except NotFound:
                 result = FileResult(path, "skipped", "its name is hosted or reserved on this hub")
             except BadUpstreamResponse as error:
                 is_expected = group_of(path)[1] in superseded
-                why = describe_rejection(error, path, self._files.trust)
+                why = describe_rejection(error, path)
                 result = FileResult(path, "superseded" if is_expected else "failed", why)
             if path.startswith(PACKAGES) and result.status in ("superseded", "removed"):
                 superseded.add(group_of(path)[1])
@@ -206,8 +248,6 @@ class CacheImport:
             when = self._cache.freshness.validated_at(old).isoformat(timespec="seconds")
             return FileResult(path, "superseded", f"this hub has a newer copy, validated {when}")
         row, stored = await self._cache.storer.import_file(path, policy, fetched, at)
-        if not stored and path in LISTS:  # the key or the import's options may differ this time
-            await self._files.on_thread(lambda: self._files.admit(fetched))
         if expires and (old is None or old != row or at > self._cache.freshness.validated_at(row)):
             # `fetched_at` cannot order the copies: it is capped, in case this clock is behind.
             fetched_at = min(since or at, at, self._cache.now())
@@ -222,7 +262,7 @@ class CacheImport:
         self, path: str, policy: CachePolicy, fetched: Fetched, at: datetime
     ) -> FileResult:
         files, name = self._files, path.removeprefix(PACKAGES)
-        package, admission = await files.on_thread(lambda: files.admit_package(fetched, name))
+        package = await files.decode_fetched(fetched, name)
         new = EntryEvidence(package, fetched.checksum, at, at)
         old, lists = self._index.get(path), await self._lists()
         before = await files.previous_entry(old)
@@ -235,11 +275,9 @@ class CacheImport:
             return FileResult(path, "removed", REMOVED)
 
         async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified:
-            if before is not None:
+            if before and old and files.trust.is_rollback_evidence(old, fetched.signed):
                 _refuse_rollback(before, new, lists)
-            return await files.replace_entry(
-                old, before, new, admission, self._index.all_tarballs(name)
-            )
+            return await files.replace_entry(old, before, new, self._index.all_tarballs(name))
 
         result = await self._store_if_newer(path, replace(policy, verify=verify), fetched, at)
         if files.facts.store.get(name).removals:  # a later validation can restore a release
@@ -272,10 +310,7 @@ class CacheImport:
         async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> Verified:
             if fetched.checksum != removal.checksum:
                 raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
-            # A removal does not record how the entry with its checksum was admitted.
-            trust = self._files.trust
-            is_tls = fetched.info.over_tls and trust.accepts_tls
-            return Verified(trust.by_tls if is_tls else trust.by_signature)
+            return Verified()
 
         # The hub would have retained this tarball if the exports had arrived in order.
         await self._store_if_newer(path, replace(policy, verify=verify), fetched, at)

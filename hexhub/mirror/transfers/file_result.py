@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from hexhub.errors import BadUpstreamResponse, SignatureFailure
 from hexhub.mirror.signatures import verification
-from hexhub.mirror.signatures.trust import TLS_SETTING, Trust
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,9 +21,7 @@ class FileResult:
         return {"path": self.path, "status": self.status, "reason": self.why}
 
 
-def describe_rejection(
-    error: BadUpstreamResponse, path: str, trust: Trust, option: str = ""
-) -> str:
+def describe_rejection(error: BadUpstreamResponse, path: str, option: str = "") -> str:
     """Add the next step to a file's error. `option` selects its upstream in a command."""
     if isinstance(error, verification.RolledBack):
         return (
@@ -33,7 +30,6 @@ def describe_rejection(
         )
     if not isinstance(error, SignatureFailure):
         return str(error)
-    advice = "check that both hubs have the same public key for the upstream"
-    if trust.supports_tls:
-        advice += f". A file that was admitted without one requires {TLS_SETTING} and --trust-tls"
-    return f"{path} has a bad signature: {advice}"
+    if error.cause:
+        return f"{path} has a bad signature ({error.cause}): {error.next_step}"
+    return f"{path} has a bad signature: check that both hubs have the same keys for the upstream"

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 
 import structlog
-from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from cluster import Node, Record
 from hexhub import __version__
 from hexhub.clock import Clock
 from hexhub.config import DEFAULT, Config
+from hexhub.config.upstream_keys import load_keys
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import TopicCounters
@@ -28,7 +27,6 @@ from hexhub.mirror.client.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.named_upstreams import NamedUpstreams
 from hexhub.mirror.settings_override import SettingsOverride
-from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
@@ -105,7 +103,8 @@ def open_mirrors(
     """Return the shared settings, the public mirror unless it is disabled, and the others."""
     store, settings = services.node.store, upstream_settings(config)
     override, public = SettingsOverride(store, settings, config.mirror_quota), None
-    trust = UpstreamTrust(lambda: override.effective, key_loader(config))
+    keys = load_keys(config)
+    trust = UpstreamTrust(lambda: override.effective, lambda: keys)
     if config.upstream_enabled:
         _warn_about_settings(config)
         public = services.open_mirror(settings, trust.of_public())
@@ -114,12 +113,6 @@ def open_mirrors(
     named = NamedUpstreams(store, sealing_key, override, services, public, trust)
     stack.push_async_callback(named.close)
     return override, public, named
-
-
-def key_loader(config: Config) -> Callable[[], RSAPublicKey] | None:
-    """Load the public upstream's key on first use: only the service may be able to read its file."""
-    load = partial(verification.public_key, config.upstream_public_key_file)
-    return cache(load) if config.upstream_enabled else None
 
 
 async def refetch(upstreams: NamedUpstreams, sources: Sources, row: Record) -> None:
@@ -145,7 +138,7 @@ def upstream_settings(config: Config) -> UpstreamSettings:
         polling=config.upstream_polling,
         read_ahead=config.upstream_read_ahead,
         complete=config.mirror_complete,
-        wants_tls=config.upstream_verify == "tls",
+        verify=config.verify_mode,
         ca_file=config.upstream_ca_file,
         offline=config.offline,
         key_unknown=config.upstream_key_unknown,

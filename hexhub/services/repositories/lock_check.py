@@ -38,9 +38,6 @@ from hexhub.domain.rules.upstream_names import is_unchecked_import
 from hexhub.errors import HubError
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.repository.registry_values import RegistryPackage, RegistryRelease
-from hexhub.mirror.signatures.trust import (
-    is_tls_only,
-)
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 from hexhub.services.repositories.outage_readiness import OutageReadiness
 from hexhub.timings import Timings
@@ -88,7 +85,7 @@ class RegistryFacts:
     """Whether the upstream has the package, and this hub withholds it."""
     contradicted: bool = False
     signature_failure: str | None = None
-    tls_only: bool = False
+    is_unconfirmed: bool = False
     flagged: RegistryPackage | None = None
     """For an upstream release in any state: that release alone, with all of its known flags."""
     inherited: Sequence[Finding] = ()
@@ -229,7 +226,7 @@ class LockCheck:
             as_of=facts.as_of,
             contradicted=facts.contradicted,
             signature_failure=facts.signature_failure,
-            tls_only=facts.tls_only and facts.not_checked is None,
+            is_unconfirmed=facts.is_unconfirmed and facts.not_checked is None,
             is_hosted=facts.own,
             optional=tuple(
                 each.package
@@ -475,6 +472,7 @@ async def _from_status(
         state is State.REMOVED and known.is_only_listed(locked.version)
     )
     failure = mirror.releases.signature_failure(status)
+    row = mirror.cached.entry(known.name) if known.entry is not None else None
     is_incomplete = bool(failure) or is_unchecked or is_contradicted or state is State.UNDETERMINED
     return RegistryFacts(
         package,
@@ -487,7 +485,7 @@ async def _from_status(
         withheld=state is State.WITHHELD,
         contradicted=is_contradicted,
         signature_failure=failure,
-        tls_only=known.entry is not None and is_tls_only(mirror.cached.entry(known.name)),
+        is_unconfirmed=row is not None and not mirror.trust.is_confirmed(row),
         flagged=flagged,
         verdict=ALLOWED if is_unchecked else found.verdict,
         blocked=blocked,

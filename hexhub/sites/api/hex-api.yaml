@@ -8052,7 +8052,12 @@ components:
           items:
             $ref: '#/components/schemas/UncheckedDependency'
         tls_only:
-          description: The releases whose registry entry was authenticated by HTTPS alone.
+          description: Always empty.
+          type: array
+          items:
+            type: string
+        unconfirmed:
+          description: The releases whose registry entry has no confirmed signature by an active key.
           type: array
           items:
             type: string
@@ -8218,7 +8223,12 @@ components:
           items:
             $ref: '#/components/schemas/UncheckedDependency'
         tls_only:
-          description: The releases whose registry entry was authenticated by HTTPS alone.
+          description: Always empty.
+          type: array
+          items:
+            type: string
+        unconfirmed:
+          description: The releases whose registry entry has no confirmed signature by an active key.
           type: array
           items:
             type: string

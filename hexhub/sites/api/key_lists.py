@@ -54,7 +54,8 @@ def _wants_file(request: BaseRequest) -> bool:
 def _mirror(call: Call) -> Mirror | None:
     """A hex.pm organization needs the lists at the root even if the public mirror is disabled."""
     mirrors = call.hub.upstreams.mirrors()
-    return next((each for each in mirrors if each.is_public or each.trust.has_hexpm_key), None)
+    with_chain = (each for each in mirrors if each.trust.chain is not None)
+    return next(with_chain, call.hub.mirror)
 
 
 async def _owns_key(call: Call, name: str) -> bool:

@@ -1,4 +1,4 @@
-"""The guide's weekly transfers with real clients, before and after the RSA cutoff."""
+"""The guide's weekly transfers with real clients, through the RSA cutoff and a new signing key."""
 
 import shlex
 import subprocess
@@ -16,7 +16,7 @@ from tests.support.shared_clock import SharedClock
 pytestmark = [pytest.mark.subject("mirror"), pytest.mark.mix, pytest.mark.rebar3]
 
 
-def test_clients_work_after_an_eviction_and_after_the_cutoff(tmp_path):
+def test_clients_work_after_each_of_eight_transfers(tmp_path):
     def run(node, command, code=0):
         words = (
             str(tmp_path / e) if "week" in e or ".tar" in e else e for e in shlex.split(command)
@@ -27,7 +27,7 @@ def test_clients_work_after_an_eviction_and_after_the_cutoff(tmp_path):
 
     def pass_week():
         version = upstream.publish("lib9")
-        clock.advance(timedelta(days=7))
+        upstream.set_clock(clock.advance(timedelta(days=7)))
         wait_until_complete([outside], upstream)
         return version
 
@@ -36,9 +36,11 @@ def test_clients_work_after_an_eviction_and_after_the_cutoff(tmp_path):
             assert project.install({"lib9": "~> 1.0"}, update=True)["lib9"] == version
 
     with ExitStack() as stack:
-        upstream = stack.enter_context(generated_upstream.serving(tmp_path / "upstream", 10))
+        upstream = stack.enter_context(
+            generated_upstream.serving(tmp_path / "upstream", 10, has_rsa=True)
+        )
         clock, nodes = SharedClock(tmp_path / "clock"), []
-        settings = upstream.tls_settings | clock.settings | {"HEXHUB_UPSTREAM_VERIFY": "tls"}
+        settings = upstream.tls_settings | clock.settings
         for name, own in (("outside", {}), ("inside", {"OFFLINE": "true"})):
             (tmp_path / name).mkdir()
             nodes.append(RunningNode(tmp_path / name, settings | own))
@@ -63,16 +65,20 @@ def test_clients_work_after_an_eviction_and_after_the_cutoff(tmp_path):
         upstream.end_rsa_signature()
         version = pass_week()
         run(outside, "mirror export week-02.tar --since week-01.tar.index")
-        assert "--trust-tls" in run(inside, "mirror import week-02.tar", 1)
-        remedy = run(inside, "mirror import week-02.tar --trust-tls", 10).splitlines()[-1].split()
+        remedy = run(inside, "mirror import week-02.tar", 10).splitlines()[-1].split()
         run(outside, shlex.join(remedy[1:]))
-        run(inside, f"mirror import {remedy[3]} --trust-tls")
+        run(inside, f"mirror import {remedy[3]}")
         install(version)
 
-        version = pass_week()
-        run(outside, "mirror export week-03.tar --since week-02.tar.index")
-        run(inside, "mirror import week-03.tar --trust-tls")
-        install(version)
+        for week, step in enumerate((None, 1, 2, 3, None, None), 3):
+            if step:
+                upstream.replace_key("signing", step)
+            version = pass_week()
+            run(outside, f"mirror export week-0{week}.tar --since week-0{week - 1}.tar.index")
+            run(inside, f"mirror import week-0{week}.tar")
+            install(version)
+        (report,) = inside.operator("GET", "/mirror/trust")
+        assert (report["unconfirmed_files"], report["findings"]) == (0, [])
         assert "complete as of" in (text := run(inside, "status"))
         assert "gap" not in text
         assert "Traceback" not in outside.log_text() + inside.log_text()

@@ -24,7 +24,9 @@ def test_builds_work_during_the_fill_and_in_an_outage_after_the_cutoff(
 ):
     clock = SharedClock(tmp_path / "clock")
     with (
-        generated_upstream.serving(tmp_path / "upstream", packages, large=900) as upstream,
+        generated_upstream.serving(
+            tmp_path / "upstream", packages, large=900, has_rsa=True
+        ) as upstream,
         company_hub.running(
             tmp_path / "hub", upstream, count=count, storage=storage, **clock.settings
         ) as nodes,

@@ -1,4 +1,4 @@
-"""Three nodes behind HAProxy mirror an upstream that replaces its RSA key with a key chain."""
+"""Three nodes behind HAProxy follow an upstream through its cutoff, its new keys and an outage."""
 
 import json
 import time
@@ -9,11 +9,12 @@ from itertools import count, product
 import pytest
 
 from hexhub.formats.repository.registry_values import Severity
+from scripts.signing_chain import HEADER
 from tests.end_to_end.support import balancers
 from tests.end_to_end.support.mix import Mix, write_project
 from tests.end_to_end.support.rebar3 import Rebar3Project, Repository
 from tests.support import members
-from tests.support.chained_upstream import HEADER, KEY_LISTS, Phase, serving_on_thread
+from tests.support.chained_upstream import KEY_LISTS, Phase, serving_on_thread
 from tests.support.hex_upstream import LISTS
 from tests.support.locks import mix_lock
 from tests.support.node import RunningNode
@@ -24,11 +25,11 @@ from tests.support.verifying_client import Rejected, VerifyingClient
 
 pytestmark = [pytest.mark.rebar3, pytest.mark.subject("mirror")]
 
-SETTING = "HEXHUB_UPSTREAM_VERIFY"
+CAUSE = "untrusted_signature"
 LIFETIME = timedelta(minutes=15)
 """Shorter than the time for which the lists confirm an entry without a header."""
 PAST_KEY_LIST_AGE = timedelta(seconds=6)
-PAST_HEADER_AGE = timedelta(seconds=121)
+PAST_CACHE_AGE = timedelta(seconds=121)
 PAST_GRACE_PERIOD = timedelta(seconds=301)
 PAST_LIFETIME = LIFETIME + timedelta(minutes=1)
 NAMES = [f"lib{number}" for number in range(40)]
@@ -41,7 +42,8 @@ class Deployment:
 
     def __init__(self, folder, stack):
         self.folder, self._stack = folder, stack
-        self.upstream = stack.enter_context(serving_on_thread(lifetime=LIFETIME))
+        self.upstream = stack.enter_context(serving_on_thread(phase=Phase.BOTH))
+        self.upstream.keys.header_s = int(LIFETIME.total_seconds())
         for name in NAMES:
             files = mix_project(name, "1.0.0") | rebar3_project(name, "1.0.0")
             body = tarball(name, "1.0.0", files, build_tools=["mix", "rebar3"])
@@ -138,29 +140,18 @@ def set_verification(mode, *nodes):
         with open(node.environment["HEXHUB_CONFIG"], "w") as file:
             file.write(f'upstream_verify = "{mode}"\n')
         output = node.try_command("config", "reload", "--json")
-        assert json.loads(output.stdout)["changed"] == [SETTING], output
+        assert json.loads(output.stdout)["changed"] == ["HEXHUB_UPSTREAM_VERIFY"], output
 
 
 def assert_refused(server, path):
     response = server.request("GET", path)
     assert response.status == 502, (path, response)
-    assert SETTING in response.body.decode()
-    assert SETTING in response.headers["x-hex-message"]
+    assert CAUSE in response.body.decode()
+    assert CAUSE in response.headers["x-hex-message"]
 
 
-def test_a_verifying_client_follows_the_phases(hub):
+def test_a_verifying_client_follows_the_cutoff_and_each_new_key(hub):
     upstream = hub.upstream
-    upstream.enter(Phase.RSA_ONLY)
-    hub.advance(PAST_HEADER_AGE)  # a new hub has fetched the names at its start
-    paths = [f"/packages/{next(hub.uncached)}", *LISTS]
-    for server, path, _ in product(hub.servers, paths, range(REPEATS)):
-        response = server.request("GET", path)
-        assert (response.body, response.headers.get(HEADER)) == (upstream.files[path], None)
-    for server, path in product(hub.servers, KEY_LISTS):
-        assert server.request("GET", path).status == 404
-
-    upstream.enter(Phase.BOTH)
-    hub.advance(PAST_HEADER_AGE)
     paths = hub.verify_misses()
     hub.verify(paths)
     assert [upstream.requests[path] for path in paths] == [1] * len(paths)
@@ -170,44 +161,47 @@ def test_a_verifying_client_follows_the_phases(hub):
         resigned = server.request("GET", f"/repo{path}")
         assert (resigned.status, resigned.headers.get(HEADER)) == (200, None)
 
-    hub.advance(PAST_LIFETIME)
-    hub.verify(paths)
-
-    for client in hub.clients:
-        client.fetch_key_lists()  # every node now has recent lists with the old key
-    upstream.enter(Phase.ROTATED)
-    hub.advance(PAST_KEY_LIST_AGE)
-    paths += hub.verify_misses()
-    for client in hub.clients:
-        assert "no trusted key signed the file" in client.retried.pop()
-    hub.advance(PAST_HEADER_AGE)
-    hub.verify(paths)
-
-    upstream.enter(Phase.OUTAGE)
-    hub.advance(PAST_HEADER_AGE)
-    hub.verify(paths)
-
     upstream.enter(Phase.NO_RSA)
-    set_verification("tls", *hub.nodes)
     hub.advance(PAST_LIFETIME)
-    hub.verify(paths + hub.verify_misses())
+    hub.verify(paths)
+
+    for tier, step in product(("signing", "freshness", "intermediate"), (1, 2, 3)):
+        upstream.replace_key(tier, [step])
+        hub.advance(PAST_KEY_LIST_AGE)
+        miss = f"/packages/{next(hub.uncached)}"
+        # A client with earlier lists, and one as in CI, whose first request can reach any node.
+        for client in (*hub.clients, *map(hub.new_client, hub.servers)):
+            for path in (*paths, miss):
+                client.fetch(path)
+    for client in hub.clients:
+        client.retried.clear()
+
+    hub.advance(PAST_LIFETIME)
+    hub.verify(paths)
+    upstream.enter(Phase.OUTAGE)
+    hub.advance(PAST_CACHE_AGE)
+    hub.verify(paths)
 
 
 def test_an_entry_that_was_cached_before_the_chain_receives_a_header(hub):
+    set_verification("rsa", *hub.nodes)
     hub.upstream.enter(Phase.RSA_ONLY)
+    hub.advance(PAST_CACHE_AGE)  # a new hub has fetched the names at its start
     paths = [*LISTS, "/packages/lib0"]
     for server, path in product(hub.servers, paths):
-        assert server.request("GET", path).status == 200
+        response = server.request("GET", path)
+        assert (response.body, response.headers.get(HEADER)) == (hub.upstream.files[path], None)
+    for server, path in product(hub.servers, KEY_LISTS):
+        assert server.request("GET", path).status == 404
     hub.upstream.enter(Phase.BOTH)
-    hub.advance(PAST_HEADER_AGE)
+    set_verification("signature", *hub.nodes)
     hub.verify(paths)  # the new lists still match the entry
 
 
-def test_a_header_is_renewed_after_two_minutes_and_after_a_restart(hub):
+def test_an_expired_header_is_renewed_also_after_a_restart(hub):
     paths = [*hub.verify_misses(), *LISTS]
     hub.verify(paths)
-    hub.upstream.issued.clear()  # `verify` now accepts only new headers
-    hub.advance(PAST_HEADER_AGE)
+    hub.advance(PAST_LIFETIME)
     hub.verify(paths)
 
     hub.restart(hub.members.leader)
@@ -228,7 +222,7 @@ def test_every_member_serves_the_last_header_in_an_outage(hub):
         for path in paths:
             only.fetch(path)
     upstream.enter(Phase.OUTAGE)
-    hub.advance(PAST_HEADER_AGE)
+    hub.advance(PAST_CACHE_AGE)
     hub.verify(paths[:5], last_header=True)
 
     hub.restart(*hub.nodes)
@@ -272,35 +266,38 @@ class Builds:
 
 
 @pytest.mark.mix
-def test_after_the_cutoff_uncached_packages_need_the_setting(hub, tmp_path):
+def test_builds_pass_after_the_cutoff_and_only_rsa_is_refused(hub, tmp_path):
     builds = Builds(tmp_path / "builds", hub.balancer, hub.nodes[0].public_key())
-    builds.install("lib0", "lib1")
     hub.upstream.enter(Phase.NO_RSA)
+    builds.install("lib0", "lib1")
+    hub.upstream.enter(Phase.RSA_ONLY)
     for server, route in product(hub.servers, ("/repo", "")):
         assert_refused(server, f"{route}/packages/lib2")
     output, is_installed = builds.mix("lib2")
-    assert (output.code, is_installed, SETTING in output.text) == (1, False, True), output.text
+    assert (output.code, is_installed, CAUSE in output.text) == (1, False, True), output.text
     output, is_installed = builds.rebar3("lib3")  # it prints neither the body nor the message
     assert (output.code, is_installed, "lib3" in output.text) == (1, False, True), output.text
     output, _ = builds.rebar3("lib3", DEBUG="1")
-    assert SETTING in output.text, output.text
+    assert CAUSE in output.text, output.text
 
     hub.advance(timedelta(hours=1))  # every cached entry needs a revalidation
     builds.install("lib0", "lib1")
 
     for server, name in product(hub.servers, ("lib2", "lib3")):
         assert_refused(server, f"/repo/packages/{name}")
-    set_verification("tls", *hub.nodes)
+    hub.upstream.enter(Phase.NO_RSA)
+    hub.upstream.replace_key("signing")
+    hub.advance(PAST_KEY_LIST_AGE)
     builds.install("lib2", "lib3")
 
 
-def findings_about_the_setting(node):
+def findings_about_signatures(node):
     output = node.try_command("doctor", "--json")
     findings = json.loads(output.stdout)["findings"]
-    return output.code, {each["level"] for each in findings if SETTING in json.dumps(each)}
+    return output.code, {each["level"] for each in findings if each["check"] == "signatures"}
 
 
-def test_after_the_cutoff_a_new_advisory_never_passes_the_gate(hub):
+def test_without_a_valid_signature_a_new_advisory_never_passes_the_gate(hub):
     first = hub.nodes[0]
     first.create_user("mara")
     key = first.create_key("mara", "api")
@@ -318,7 +315,7 @@ def test_after_the_cutoff_a_new_advisory_never_passes_the_gate(hub):
 
     for name in ("lib0", "lib1", "lib2"):
         assert_outcome(name, "passed")
-    hub.upstream.enter(Phase.NO_RSA)
+    hub.upstream.enter(Phase.RSA_ONLY)
     for name in ("lib0", "lib1"):
         hub.upstream.set_advisories(name, "1.0.0", Severity.CRITICAL)
     hub.advance(timedelta(seconds=61))
@@ -328,7 +325,7 @@ def test_after_the_cutoff_a_new_advisory_never_passes_the_gate(hub):
     assert_outcome("lib1", "incomplete")
     assert_outcome("lib0", "incomplete")
     for node in hub.nodes:
-        code, levels = findings_about_the_setting(node)
+        code, levels = findings_about_signatures(node)
         assert code != 0
         assert "bad" in levels
 
@@ -338,36 +335,24 @@ def test_after_the_cutoff_a_new_advisory_never_passes_the_gate(hub):
     hub.upstream.enter(Phase.OUTAGE)
     hub.advance(PAST_LIFETIME)
     assert_outcome("lib0", "incomplete")
-    hub.upstream.enter(Phase.NO_RSA)
+    hub.upstream.enter(Phase.RSA_ONLY)
     hub.advance(PAST_LIFETIME)
     assert_outcome("lib0", "incomplete")
 
-    set_verification("tls", *hub.nodes)
+    hub.upstream.enter(Phase.NO_RSA)
+    hub.advance(PAST_CACHE_AGE)
     assert_outcome("lib0", "failed", "GHSA-lib0-1.0.0-CRITICAL")
     assert_outcome("lib2", "passed")
-    assert findings_about_the_setting(first)[1]
 
 
 @pytest.mark.mix
-def test_after_the_cutoff_an_air_gap_needs_the_setting_and_the_option(hub, tmp_path):
+def test_after_the_cutoff_an_air_gap_needs_no_setting(hub, tmp_path):
     hub.upstream.enter(Phase.NO_RSA)
-    set_verification("tls", *hub.nodes)
     file = str(tmp_path / "mirror.tar")
     hub.nodes[0].command("mirror", "add", "lib0", "lib1")
     hub.nodes[1].command("mirror", "export", file)
-    offline = hub.start_offline_hub()
-
-    def assert_import_is_refused(*options, missing):
-        output = offline.try_command("mirror", "import", *options, file)
-        assert (output.code != 0, missing in output.text) == (True, True), output
-        for path in ("/repo/packages/lib0", "/packages/lib0", "/repo/tarballs/lib0-1.0.0.tar"):
-            assert offline.request("GET", path).status != 200
-
-    assert_import_is_refused(missing=SETTING)
-    assert_import_is_refused("--trust-tls", missing=SETTING)
-    set_verification("tls", offline)
-    assert_import_is_refused(missing="--trust-tls")
-
     hub.upstream.enter(Phase.OUTAGE)
-    offline.command("mirror", "import", "--trust-tls", file)
+    hub.advance(timedelta(days=40))
+    offline = hub.start_offline_hub()
+    offline.command("mirror", "import", file)
     Builds(tmp_path / "builds", offline, offline.public_key()).install("lib0", "lib1")

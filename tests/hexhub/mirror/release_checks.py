@@ -16,6 +16,9 @@ from tests.support.locks import mix_lock
 from tests.support.polling import eventually
 from tests.support.source_registry import KEY
 
+NO_ROOTS = {"hexhub_upstream_root_keys_file": None}
+"""For an upstream that has only the RSA key of the mocks, such as another hub."""
+
 
 class World:
     """An upstream and hubs whose clocks advance together."""
@@ -30,6 +33,7 @@ class World:
             await self.stop(name)
         stack = await self._stack.enter_async_context(AsyncExitStack())
         settings = self.upstream.settings(self.folder) | {"serving_mode": "cold"} | settings
+        settings = {key: value for key, value in settings.items() if value is not None}
         node = await stack.enter_async_context(operated(self.folder / name, **settings))
         node.hub.clock.ahead = self.upstream.ahead
         self._running[name] = node, stack
@@ -41,7 +45,7 @@ class World:
     async def start_branch(self, central, name="branch"):
         """Start a hub whose upstream is another hub, with the settings from the manual."""
         url = central.hub.url
-        node = await self.start(name, upstream_url=url, upstream_repo_url=f"{url}/repo")
+        node = await self.start(name, upstream_url=url, upstream_repo_url=f"{url}/repo", **NO_ROOTS)
         await node.hub.hub.mirror.detection.update()
         return node
 

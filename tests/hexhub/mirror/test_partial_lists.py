@@ -8,9 +8,9 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
 from hexhub.formats.repository import partial_marks, registry as wire
 from hexhub.formats.repository.registry_values import Severity
-from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
+from tests.hexhub.mirror.release_checks import NO_ROOTS, add_rules, gate, open_world, poll, releases
 from tests.hexhub.packages import package
-from tests.support.hex_upstream import LISTS
+from tests.support.hex_upstream import LISTS, payload_of
 from tests.support.source_registry import KEY
 
 NAMES = ("oak", "ash", "elm", "fir", "yew", "pine")
@@ -131,7 +131,14 @@ async def test_a_package_that_a_paused_hub_has_dropped_does_not_pass(world):
 
 
 async def test_an_imported_partial_list_removes_nothing(world):
-    target = await world.start("air-gapped", offline="true")
+    # The branch's files have the hub's signature, and the mocks share its key.
+    world.upstream.has_rsa = True
+    world.upstream.publish("elm", "1.0.0")
+    for name in NAMES:
+        world.upstream.sign(path := f"/packages/{name}", payload_of(world.upstream.files[path]))
+    await world.advance(minutes=3)
+    await poll(world.central)
+    target = await world.start("air-gapped", offline="true", **NO_ROOTS)
     assert await offered(world.central, "elm") == ["1.0.0"]
     await world.transfer(world.central, target)
     await pause(world)
@@ -177,9 +184,7 @@ async def test_the_date_of_a_fork_never_decreases(world):
 
 
 def lower_a_date(upstream):
-    names = wire.decode_names(
-        wire.unseal(upstream.files["/names"], KEY.public_key(), size_max=1 << 20)
-    )
+    names = wire.decode_names(payload_of(upstream.files["/names"]))
     old = wire.NamesEntry("yew", upstream.now() - timedelta(days=99))
     entries = (old if each.name == "yew" else each for each in names.packages)
     upstream.sign("/names", wire.encode_names("hexpm", entries))

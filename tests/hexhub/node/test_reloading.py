@@ -71,7 +71,7 @@ LIVE: dict[str, Seen] = {
     "upstream_connections": ("3", lambda hub: upstream(hub).connections, 3),
     "upstream_polling": ("false", lambda hub: upstream(hub).polling, False),
     "upstream_read_ahead": ("0", lambda hub: upstream(hub).read_ahead, 0),
-    "upstream_verify": ("tls", lambda hub: hub.mirror and hub.mirror.trust.accepts_tls, True),
+    "upstream_verify": ("rsa", lambda hub: hub.mirror and hub.mirror.trust.mode, "rsa"),
     "upstream_wait": ("4321", lambda hub: upstream(hub).wait_s, 4.321),
     "apply": ("/hub.yaml", lambda hub: hub.config_file.path, Path("/hub.yaml")),
     "apply_prune": ("true", lambda hub: hub.config_file.prune, True),

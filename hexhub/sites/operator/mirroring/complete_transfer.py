@@ -179,7 +179,12 @@ async def record_manifest(
     audit=True,
 )
 async def import_batch(
-    call: Call, *, id: Query[str], number: Query[str], trust_tls: Query[bool]
+    call: Call,
+    *,
+    id: Query[str],
+    number: Query[str],
+    allow_rsa: Query[bool],
+    trust_tls: Query[bool],
 ) -> object:
     """Verify and import a batch of an export. `problems` has the failed and the skipped files."""
     mirror = require_mirror(call, PUBLIC)
@@ -192,7 +197,7 @@ async def import_batch(
     except Malformed as error:
         raise Invalid({"body": str(error)}) from None
     mirror.imported.batch_at = mirror.now()
-    results = await mirror.imports.add_batch(files, trust_tls=trust_tls)
+    results = await mirror.imports.add_batch(files, allow_rsa=allow_rsa, trust_tls=trust_tls)
     await mirror.facts.flush()
     if not await mirror.flush():
         raise Unavailable("the cluster cannot write; run hexhub doctor, then import again")

@@ -29,9 +29,6 @@ from hexhub.hub import Hub
 from hexhub.mirror.complete.imported_mirror import TransferStatus
 from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.operator_tasks import trust_report
-from hexhub.mirror.signatures.trust import (
-    is_tls_only,
-)
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.sites.operator.framework.paging import items_needed, list_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_pipeline
@@ -86,7 +83,7 @@ def serialize_file(mirror: Mirror, row: CachedFile) -> dict[str, object]:
         "removed_at": row.removed_at,
         "checked_at": mirror.cache.freshness.validated_at(row),
         "used_at": mirror.cached.last_used(row),
-        "tls_only": is_tls_only(row),
+        "tls_only": False,
         "unrequested": mirror.cached.is_unrequested(row.path),
     }
 
@@ -158,7 +155,7 @@ async def read(call: Call, *, path: Query[str]) -> StreamResponse:
 
 
 async def _verify_signature(mirror: Mirror, row: CachedFile) -> None:
-    """Verify a cached file again: the upstream's key or the verification mode may have changed."""
+    """Verify a cached file again: the upstream's key may have changed."""
     if row.removed_at is None:  # no entry can verify such a tarball again, and no import reads it
         mirror.trust.require(row)
     if row.path in ("names", "versions") or row.path.startswith("packages/"):
@@ -285,7 +282,8 @@ async def list_evicted(hub: Hub) -> object:
 @routes.get("/mirror/trust", allow=READ)
 @Spec(
     scope=Scope.NODE_STATE,
-    returns="""[{upstream: str, url: str, fingerprint: str, verify: str, failing_files: int,
+    returns="""[{upstream: str, url: str, fingerprint: str, verify: str, root_keys: [str],
+    key_lists_expire_at: time|null, failing_files: int, unconfirmed_files: int,
     findings: [{level: str, message: str, next_step: str}]}]""",
 )
 async def list_trust(hub: Hub) -> object:
@@ -341,7 +339,8 @@ async def show_suspension(hub: Hub) -> object:
     removed_upstream: int, responses: {'*': int}, refused: {'*': int},
     upstream: {url: str, offline: bool, paused: bool,
     key_unknown: bool, circuit: str, last_error: str|null,
-    requests: {'*': int}, in_flight: int}, last_transfer: str|null,
+    requests: {'*': int}, in_flight: int, transparent_until: time|null},
+    last_transfer: str|null,
     projects~: {total: int, not_ready: int}, transfer: """
     + TRANSFER_STATUS
     + ", complete: "
@@ -394,5 +393,6 @@ async def statistics(mirror: Mirror) -> dict[str, object]:
             "last_error": circuit.last_error or mirror.releases.last_error,
             "requests": dict(mirror.upstream.results),
             "in_flight": current.under_way,
+            "transparent_until": await mirror.transparent_until(),
         },
     }

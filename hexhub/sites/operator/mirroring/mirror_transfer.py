@@ -21,12 +21,14 @@ from hexhub.errors import (
 )
 from hexhub.formats.packages.version import Version
 from hexhub.formats.repository import resource_path
+from hexhub.formats.repository.key_chain import ChainError
 from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.client.response_body import Fetched
-from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.operator_tasks import cache_export, prefetch
+from hexhub.mirror.signatures import advice
+from hexhub.mirror.signatures.trust import Waivers
 from hexhub.mirror.signatures.verification import RolledBack
 from hexhub.mirror.transfers.file_result import FileResult, describe_rejection
 from hexhub.schema import PUBLIC, ReleaseFacts, UpstreamRemoval
@@ -114,13 +116,14 @@ async def import_file(
     since: Query[str | None],
     etag: Query[str | None],
     superseded: Query[bool],
+    allow_rsa: Query[bool],
     trust_tls: Query[bool],
 ) -> object:
     """Import a file into the cache, verifying it like an upstream download.
 
     `superseded` states that the hub has a newer copy of the list with this file's checksum, so a
-    mismatch is expected. `since` is when the exporting hub downloaded the file. With `trust_tls`
-    and HEXHUB_UPSTREAM_VERIFY=tls, the file needs no valid signature.
+    mismatch is expected. `since` is when the exporting hub downloaded the file. With `allow_rsa`,
+    the RSA signature can replace that of the key chain. With `trust_tls`, the file needs neither.
     """
     mirror = require_mirror(call)
     fetched_at, resource = parse_time(at), resource_path.parse(path)
@@ -132,20 +135,64 @@ async def import_file(
         size_max = (await mirror.imports.policy_of(path)).size_max
         async with call.hub.files.spool.take(bodies.stream(call.request), size_max) as spooled:
             require_unrevoked(call)
-            fetched = Fetched.large(spooled, etag, info=ResponseInfo(over_tls=trust_tls))
-            result = await mirror.imports.add_file(path, fetched, fetched_at, since_time)
+            fetched, waivers = Fetched.large(spooled, etag), Waivers(allow_rsa, trust_tls)
+            result = await mirror.imports.add_file(path, fetched, fetched_at, since_time, waivers)
     except TooLarge:
         raise Invalid({"path": f"{path} has more than {size_max} bytes"}) from None
     except (RolledBack, SignatureFailure) as error:
         option = "" if mirror.is_public else f" --upstream {mirror.upstream.name}"
         kind = RolledBack if isinstance(error, RolledBack) else BadUpstreamResponse
-        raise kind(describe_rejection(error, path, mirror.trust, option)) from None
+        raise kind(describe_rejection(error, path, option)) from None
     except (NotFound, BadUpstreamResponse):
         if not superseded:
             raise
         result = FileResult(path, "superseded", "it does not match this hub's newer checksums")
     await mirror.facts.flush()
     return result.as_json()
+
+
+class ExportedLists(msgspec.Struct):
+    """The two files, in base64."""
+
+    intermediate: bytes
+    signing: bytes
+
+
+@routes.get("/mirror/key-lists", allow=READ)
+@Spec(scope=Scope.NODE_STATE, returns="{key_lists: object|null}", query=UPSTREAM)
+async def export_key_lists(call: Call) -> object:
+    """Return the upstream's verified key lists for an export, or null if the hub has none."""
+    if (lists := require_mirror(call).trust.lists) is None:
+        return {"key_lists": None}
+    exported = ExportedLists(lists.intermediate.body, lists.signing.body)
+    return {"key_lists": msgspec.to_builtins(exported)}
+
+
+@routes.post("/mirror/key-lists", allow=WRITE)
+@Spec(
+    scope=Scope.NODE_STATE,
+    idempotent=True,
+    returns="{expires_at: int|null}",
+    query=UPSTREAM,
+    audit=True,
+)
+async def import_key_lists(call: Call, *, key_lists: dict[str, object]) -> object:
+    """Verify an export's key lists, and store them unless the hub has newer ones.
+
+    `expires_at` is when the lists in use expire, in Unix seconds. An upstream with a single key
+    has none.
+    """
+    mirror = require_mirror(call)
+    try:
+        exported = msgspec.convert(key_lists, ExportedLists)
+        await mirror.imports.add_key_lists(exported.intermediate, exported.signing)
+    except msgspec.ValidationError as error:
+        raise Invalid({"key_lists": str(error)}) from None
+    except ChainError as error:
+        cause = advice.describe(error, call.now.timestamp())
+        step = "check that both hubs have the same root keys, and transfer a new export"
+        raise Invalid({"key_lists": f"are invalid ({cause}): {step}"}) from None
+    return {"expires_at": lists.expires_at if (lists := mirror.trust.lists) else None}
 
 
 @routes.get("/mirror/removed", allow=READ)

@@ -137,7 +137,8 @@ def test_standalone_command_ignores_the_hub(isolated, path):
 @pytest.mark.parametrize(("permission", "code"), [("admin", 10), ("admin:read", 4)])
 def test_import_skips_a_forbidden_file_but_stops_without_access(isolated, permission, code):
     denied = isolated.responses.pop()
-    isolated.reply(200, []).reply(200, {"releases": {}}).reply(*denied)
+    isolated.reply(200, []).reply(200, {"allowed": True})
+    isolated.reply(200, {"releases": {}}).reply(*denied)
     isolated.reply(200, {"permission": permission}).reply(200, {"releases": {}})
     assert (
         isolated.run("import", "static", ".", "--user", "mara", "--repository=hexpm").code == code

@@ -18,6 +18,7 @@ from tests.hexhub.sites.scim.directory import running_directory
 SECRET_NAME = re.compile(r"(^|_)(secrets?|token|password|verifier|nonce|hash(es)?)$|_key$")
 NOT_CREDENTIALS = {
     "audit.hash": "links the audit log's chain",
+    "kept.payload_hash": "identifies a public registry file",
     "staged.secrets": "the locations of scan findings",
     "settings.signing_key": "the hub's own, and never disclosed",
     "settings.hashing_key": "the hub's own, and never disclosed",

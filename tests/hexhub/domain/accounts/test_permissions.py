@@ -29,6 +29,7 @@ ELSEWHERE = {
     "domain/accounts/organization_keys.py": "notes what older keys lack",
     "domain/accounts/scopes.py": "makes a token's from a key's",
     "domain/auth/tokens.py": "makes new tokens from old ones",
+    "schema/url_key_findings.py": "recognizes badge and feed keys in a migration",
     "sites/api/auth.py": "tells a password from a key: only keys are tested there",
     "sites/api/oauth.py": "tells a client the scope of its new token",
     "sites/api/render.py": "shows them",

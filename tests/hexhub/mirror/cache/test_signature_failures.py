@@ -9,11 +9,13 @@ from hexhub.mirror.client.response_info import FAILURE_HEADER
 from hexhub.services.security_checks.projects_checks import ProjectChecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.release_checks import gate, open_world, settle
-from tests.hexhub.mirror.signing_checks import PINE, SETTING, TARBALL, get, reload_tls, statuses
+from tests.hexhub.mirror.signing_checks import PINE, TARBALL, get, reload_mode, statuses
 from tests.hexhub.monitoring.findings.overview import listed
 from tests.support import chained_upstream
 from tests.support.chained_upstream import Phase
 from tests.support.locks import mix_lock
+
+CAUSE = "untrusted_signature"
 
 
 @pytest.fixture
@@ -26,10 +28,10 @@ async def world(tmp_path):
 
 @pytest.fixture
 async def node(world):
-    """A hub that cached pine just before the upstream ended its RSA signature."""
+    """A hub that cached pine just before the upstream stopped signing with its chain."""
     node = await world.start("hub")
     assert (await statuses(node, TARBALL), await check(node)) == ([200], {"passed"})
-    world.upstream.enter(Phase.NO_RSA)
+    world.upstream.enter(Phase.RSA_ONLY)
     return node
 
 
@@ -44,13 +46,13 @@ async def test_a_failed_download_names_the_cause_immediately(world, node):
     await world.advance(seconds=10)
     for path in ("/packages/oak", "/repo/packages/oak", "/tarballs/pine-1.1.0.tar"):
         refused = await get(node, path)
-        assert (refused.status, SETTING.encode() in refused.body) == (502, True)
-        assert SETTING in refused.headers["X-Hex-Message"]
+        assert (refused.status, CAUSE.encode() in refused.body) == (502, True)
+        assert CAUSE in refused.headers["X-Hex-Message"]
     outdated = await get(node, f"/repo{PINE}")
-    assert (outdated.status, SETTING in outdated.headers["X-Hex-Message"]) == (200, True)
+    assert (outdated.status, CAUSE in outdated.headers["X-Hex-Message"]) == (200, True)
     assert await statuses(node, TARBALL) == [200]
     prefetch = await node("mirror", "add", "pine")
-    assert (prefetch.code != 0, SETTING in prefetch.out + prefetch.err) == (True, True)
+    assert (prefetch.code != 0, CAUSE in prefetch.out + prefetch.err) == (True, True)
 
 
 async def test_the_gate_is_incomplete_after_five_minutes(world, node):
@@ -61,9 +63,9 @@ async def test_the_gate_is_incomplete_after_five_minutes(world, node):
     lock.write_bytes(mix_lock({"pine": "1.0.0"}))
     for options in ([], ["--allow-incomplete"]):
         done = await node("check", str(lock), "--hub", node.hub.url, "--fail", "high", *options)
-        assert (done.code, SETTING in done.out) == (6, True)
+        assert (done.code, CAUSE in done.out) == (6, True)
     for command in (["test", "--lock", str(lock)], ["explain", "pine", "1.0.0"]):
-        assert SETTING in (await node("rules", *command)).err
+        assert CAUSE in (await node("rules", *command)).err
 
 
 async def test_a_stored_project_is_checked_when_a_failure_lasts_and_when_it_ends(world, node):
@@ -73,8 +75,8 @@ async def test_a_stored_project_is_checked_when_a_failure_lasts_and_when_it_ends
     checks = ProjectChecks(
         hub.node, lambda: hub.lock_check, hub.clock, hub.upstreams.uncheckable_files
     )
-    for wants_tls, is_incomplete in ((False, False), (False, True), (True, False)):
-        reload_tls(node, wants_tls)
+    for mode, is_incomplete in (("signature", False), ("signature", True), ("rsa", False)):
+        reload_mode(node, mode)
         await world.advance(minutes=3)
         await get(node, "/names")
         await settle(node)
@@ -86,9 +88,8 @@ async def test_a_stored_project_is_checked_when_a_failure_lasts_and_when_it_ends
 @pytest.mark.extended
 @pytest.mark.parametrize("valid", [[], [PINE], ["/names", "/versions"]])
 async def test_the_first_check_of_an_idle_hub_is_incomplete(world, node, valid):
+    world.upstream.freeze(*{PINE, "/names", "/versions"}.difference(valid))
     world.upstream.enter(Phase.BOTH)
-    world.upstream.freeze(*valid)
-    world.upstream.enter(Phase.NO_RSA)
     await world.advance(hours=1)
     assert await check(node) == {"incomplete"}
 
@@ -115,7 +116,7 @@ async def test_a_repeated_failure_writes_nothing_and_the_setting_ends_it_immedia
         await settle(node)
         applied.add(node.hub.hub.store.applied)
     assert len(applied) == 1
-    reload_tls(node, True)
+    reload_mode(node, "rsa")
     assert await check(node) == {"advisory"}
 
 
@@ -132,7 +133,7 @@ async def test_a_branch_reports_the_failure_of_its_central_hub(world, node):
         await settle(branch)
         doctor = await branch("doctor")
         assert (doctor.code, "the upstream hub reports" in doctor.out) == (1, True)
-    reload_tls(node, True)
+    reload_mode(node, "rsa")
     await world.advance(minutes=1)
     assert [await check(branch) for branch in branches] == [{"passed"}] * 2
 
@@ -143,11 +144,15 @@ async def test_a_caching_proxy_receives_a_full_response_when_a_failure_starts_an
     world, node, path
 ):
     response = await get(node, path)
-    for wants_tls, expected in ((False, (200, True)), (False, (304, True)), (True, (200, False))):
-        reload_tls(node, wants_tls)
+    for mode, *expected in (
+        ("signature", 200, True),
+        ("signature", 304, True),
+        ("rsa", 200, False),
+    ):
+        reload_mode(node, mode)
         await world.advance(minutes=6)
         response = await get(node, path, **{"If-None-Match": response.headers["ETag"]})
-        assert (response.status, FAILURE_HEADER in response.headers) == expected
+        assert [response.status, FAILURE_HEADER in response.headers] == expected
 
 
 @pytest.mark.extended
@@ -160,15 +165,15 @@ async def test_doctor_the_metric_and_the_overview_report_a_lasting_failure(world
         await node.hub.hub.mirror.signature_retries.run()
         findings = json.loads((await node("doctor", "--json")).out)["findings"]
         return (
-            [each["level"] for each in findings if SETTING in each["fix"]],
+            [each["level"] for each in findings if CAUSE in each["message"]],
             b'signature_failures{upstream="hexpm"} 1.0' in (await get(node, "/metrics")).body,
-            SETTING in listed((await browser.get("/admin")).text, "bad").get("signatures", ""),
+            CAUSE in listed((await browser.get("/admin")).text, "bad").get("signatures", ""),
         )
 
     await get(node, "/packages/oak")
     assert await reports() == (["note"], False, False)
     await world.advance(minutes=5)
     assert await reports() == (["bad"], True, True)
-    reload_tls(node, True)
+    reload_mode(node, "rsa")
     assert await reports() == ([], False, False)
-    assert SETTING in (await browser.get("/admin/upstream")).text
+    assert "HEXHUB_UPSTREAM_VERIFY=rsa" in (await browser.get("/admin/upstream")).text

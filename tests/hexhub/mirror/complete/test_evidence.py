@@ -69,9 +69,9 @@ async def test_a_lost_entry_does_not_fail_its_tarballs(world, node):
     assert (found.state, found.stored) == ("complete", found.files)
 
 
-@pytest.mark.parametrize("verify", ["tls", "signature"])
-async def test_only_the_setting_continues_it_after_the_rsa_cutoff(tmp_path, verify):
-    async with open_world(tmp_path, serving=chained_upstream.serving) as world:
+@pytest.mark.parametrize("verify", ["signature", "rsa"])
+async def test_only_the_key_chain_continues_it_after_the_rsa_cutoff(tmp_path, verify):
+    async with open_world(tmp_path, serving=chained_upstream.serving, phase=Phase.BOTH) as world:
         world.upstream.publish("oak", "1.0.0")
         node = await world.start("hub", hexhub_upstream_verify=verify)
         await configure(node, complete=True)
@@ -80,7 +80,7 @@ async def test_only_the_setting_continues_it_after_the_rsa_cutoff(tmp_path, veri
         world.upstream.publish("oak", "1.0.1")
         await follow(world, node)
         row, found = mirror_of(node).index.get_any("tarballs/oak-1.0.1.tar"), await status(node)
-        if verify == "tls":
-            assert (row.admission.tls_only, found.state, found.stored) == (True, "complete", 3)
+        if verify == "signature":
+            assert (row is not None, found.state, found.stored) == (True, "complete", 3)
         else:
             assert (row, found.stored) == (None, 2)

@@ -1,189 +1,314 @@
-"""Admission by signature or by TLS, and what a change of the key or the setting invalidates."""
+"""Admission by the key chain or by a single key, and the effect of a changed key or setting."""
 
-import msgspec
+import asyncio
+import json
+
 import pytest
 from aiohttp.web import Response
 
+from hexhub import config
+from hexhub.cli.server.key_chain_check import check_key_chain
+from hexhub.errors import CannotStart
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope
-from hexhub.formats.repository.registry_values import Severity
-from hexhub.mirror.client.response_info import HUB_HEADER
 from hexhub.mirror.operator_tasks import trust_report, upstream_check
-from hexhub.mirror.signatures import verification
-from tests.hexhub.mirror.release_checks import gate, open_world, releases, settle
+from scripts.signing_chain import HEADER, ROOTS, key
+from tests.hexhub.mirror.release_checks import NO_ROOTS, gate, open_world, releases, settle
 from tests.hexhub.mirror.signing_checks import (
+    FILES,
+    NO_KEYS,
     PINE,
-    SETTING,
+    RSA,
     TARBALL,
-    TLS,
     add_upstream,
     get,
-    marked,
-    reload_tls,
+    pose_as_hexpm,
+    rewrite_rows,
+    run_confirmation,
     statuses,
+    unconfirmed,
 )
 from tests.support import chained_upstream
-from tests.support.chained_upstream import Phase
-from tests.support.locks import mix_lock
+from tests.support.chained_upstream import KEY_LISTS, Phase
+from tests.support.hex_upstream import payload_of
 from tests.support.source_registry import KEY
 
-pytestmark = pytest.mark.extended
-
-FILES = (PINE, f"/repo{PINE}", TARBALL, "/versions")
+OAK = "/packages/oak"
 
 
 @pytest.fixture
 async def world(tmp_path):
     async with open_world(tmp_path, serving=chained_upstream.serving) as world:
-        world.upstream.publish("pine", "1.0.0")
+        for name in ("pine", "oak"):
+            world.upstream.publish(name, "1.0.0")
         yield world
 
 
-async def test_tls_marks_only_the_files_that_fail_the_signature(world):
-    node = await world.start("hub", **TLS)
-    assert (await statuses(node, *FILES), await marked(node)) == ([200] * 4, [])
-    world.upstream.enter(Phase.NO_RSA)
-    world.upstream.publish("pine", "1.1.0")
-    world.upstream.set_advisories("pine", "1.0.0", Severity.HIGH)
-    await world.advance(minutes=10)
-    assert await statuses(node, *FILES, "/tarballs/pine-1.1.0.tar") == [200] * 5
-    assert await marked(node) == ["/names", PINE, "/tarballs/pine-1.1.0.tar", "/versions"]
-    assert await gate(node.hub.nobody, "pine", "1.0.0") == {"advisory"}
-    lock = mix_lock({"pine": "1.1.0"})
-    report = (await node.hub.nobody.post("/api/check", data=lock)).value
-    assert (report["outcome"], report["tls_only"]) == ("passed", ["pine 1.1.0"])
-    assert (
-        SETTING.encode() in (await node.hub.nobody.post("/api/check?format=text", data=lock)).body
-    )
-    assert SETTING in (await upstream_check.run_checks(node.hub.hub.mirror))[1].summary
+async def findings(node):
+    return (await trust_report.build(node.hub.hub.mirror)).findings
 
 
-async def test_tls_retains_the_name_checksum_and_rollback_checks(world):
-    node, files = await world.start("hub", **TLS), world.upstream.files
-    world.upstream.enter(Phase.NO_RSA)
-    world.upstream.publish("oak", "1.0.0")
-    files["/packages/oak"], files[TARBALL] = files[PINE], b"other content"
+async def probe(world, **settings):
+    """Run the check of `doctor` and of the dry run, which needs no node."""
+    environment = world.upstream.environment(world.folder) | settings
+    loaded = config.load(environment, checkout=world.folder)
+    return await asyncio.to_thread(lambda: list(check_key_chain(loaded)))
+
+
+async def refusal(node, path):
+    response = await get(node, path)
+    return response.status, response.body.decode()
+
+
+@pytest.mark.parametrize("mode", ["signature", "tls"])
+async def test_hexpm_is_verified_with_its_root_keys_and_never_with_rsa(world, monkeypatch, mode):
+    pose_as_hexpm(monkeypatch)
+    upstream = world.upstream
+    settings = NO_KEYS | {"upstream_repo_url": upstream.url, "hexhub_upstream_verify": mode}
+    node = await world.start("hub", **settings)
+    upstream.files[OAK] = envelope.seal(payload_of(upstream.files[OAK]), KEY)
+    assert (await statuses(node, *FILES), await findings(node)) == ([200] * 4, [])
+    assert await gate(node.hub.nobody, "pine", "1.0.0") == {"passed"}
+    status, text = await refusal(node, OAK)
+    assert (status, "untrusted_signature" in text, "local time" in text) == (502, True, True)
+    checked = await upstream_check.run_checks(node.hub.hub.mirror)
+    assert upstream.keys.signing.signers[0].id[:16] in checked[0].summary
+
+
+async def test_a_probe_that_cannot_complete_is_no_success(world):
+    assert [each.level for each in await probe(world)] == ["ok"]
+    world.upstream.statuses["/names"] = 404
+    assert [each.severity for each in await probe(world)] == ["unchecked"]
+
+
+def test_the_former_value_tls_has_a_warning(tmp_path):
+    loaded = config.load({"HEXHUB_UPSTREAM_VERIFY": "tls"}, checkout=tmp_path)
+    assert (loaded.verify_mode, "unset it" in loaded.warnings[0]) == ("signature", True)
+
+
+async def test_a_failure_names_the_key(world):
+    node, stranger = await world.start("hub"), key("stranger")
+    world.upstream.keys.signing.signers = [stranger]
+    world.upstream.enter(Phase.BOTH)
+    status, text = await refusal(node, PINE)
+    assert (status, f"key ID {stranger.id[:16]}" in text) == (502, True)
+
+
+@pytest.mark.parametrize("is_changed", [False, True], ids=["304", "200"])
+async def test_a_replay_with_an_expired_header_is_no_admission_and_no_validation(world, is_changed):
+    node, upstream = await world.start("hub"), world.upstream
+    first = await get(node, PINE)
+    if is_changed:
+        upstream.publish("pine", "1.1.0")
+    replayed = upstream.keys.header(payload_of(upstream.files[PINE]))
+    upstream.keys.header_s = -1
+    await world.advance(hours=25)
+    stale = await get(node, PINE)
+    assert (stale.body, stale.headers[HEADER]) == (first.body, first.headers[HEADER])
+    assert stale.headers["X-Cache"] == "STALE"
+    assert await statuses(node, f"/repo{PINE}", TARBALL) == [200, 200]
+    assert await gate(node.hub.nobody, "pine", "1.0.0") == {"incomplete"}
+    status, text = await refusal(node, OAK)
+    assert (status, "freshness_expired" in text, "local time" in text) == (503, True, True)
+    assert ["freshness_expired" in each.message for each in await findings(node)] == [True]
+    upstream.extra_headers = {HEADER: replayed}
+    await world.advance(minutes=1)
+    assert (await get(node, PINE)).body == first.body
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("fault", ["older", "text", "one root"])
+async def test_faulty_lists_never_replace_the_stored_ones(world, fault):
+    upstream, node = world.upstream, await world.start("hub")
+    older = {path: upstream.content(path) for path in (*KEY_LISTS, OAK)}
+    upstream.replace_key("signing")
+    current = [(await get(node, path)).body for path in KEY_LISTS]
+    upstream.stale = older if fault == "older" else {OAK: older[OAK]}
+    if fault == "text":
+        upstream.stale[KEY_LISTS[1]] = b"Access denied"
+    elif fault == "one root":
+        upstream.keys.root_signers = ROOTS[:1]
+        upstream.keys.renew_lists()
+    for _ in range(2):  # longer than any rollback of a registry file is refused
+        await world.advance(days=2)
+        node = await world.start("hub")
+        assert await statuses(node, PINE, OAK) == [200, 502]
+        assert [(await get(node, path)).body for path in KEY_LISTS] == current
+    check = "key_list_rollback" if fault == "older" else "untrusted_key_list"
+    assert f"cannot be updated ({check}" in (await findings(node))[1].message
+
+
+@pytest.mark.extended
+async def test_expired_lists_prevent_admission_but_not_serving(world):
+    node = await world.start("hub")
+    assert await statuses(node, *FILES, "/names") == [200] * 5
+    world.upstream.freeze(*KEY_LISTS)
+    await world.advance(days=24)
+    await get(node, PINE)
+    assert "valid only until" in (await findings(node))[0].message
+    await world.advance(days=16)
+    assert await statuses(node, *FILES, *KEY_LISTS) == [200] * 6
+    status, text = await refusal(node, OAK)
+    assert (status, "key_list_expired" in text) == (502, True)
+    world.upstream.enter(Phase.OUTAGE)
+    assert await statuses(await world.start("hub"), *FILES, *KEY_LISTS) == [200] * 6
+
+
+async def test_the_lists_are_requested_once_in_five_minutes(world):
+    node = await world.start("hub")
+    for count in (1, 2):
+        assert await statuses(node, *FILES, OAK) == [200] * 5
+        assert [world.upstream.requests[path] for path in KEY_LISTS] == [count] * 2
+        await world.advance(minutes=5)
+
+
+@pytest.mark.parametrize("tier", ["intermediate", "signing", "freshness"])
+async def test_a_new_key_is_found_without_a_failed_request(world, tier):
+    node = await world.start("hub")
+    assert await statuses(node, PINE) == [200]
+    world.upstream.replace_key(tier)
+    assert await statuses(node, OAK) == [200]
+
+
+@pytest.mark.parametrize(
+    ("phase", "mode", "check"),
+    [
+        (Phase.RSA_ONLY, "rsa", "key_list_unavailable"),
+        (Phase.NO_RSA, "no-freshness", "untrusted_freshness"),
+    ],
+)
+async def test_a_proxy_without_the_lists_or_the_header_needs_its_setting(world, phase, mode, check):
+    world.upstream.enter(phase)
+    world.upstream.sends_header, setting = False, f"HEXHUB_UPSTREAM_VERIFY={mode}"
+    node = await world.start("hub")
+    (found,) = await probe(world)
+    assert (found.level, setting in found.fix, check in found.message) == ("bad", True, True)
+    assert {each.level for each in await probe(world, HEXHUB_UPSTREAM_VERIFY=mode)} <= {"ok"}
+    status, text = await refusal(node, PINE)
+    assert (status, setting in text, check in text) == (502, True, True)
+    node = await world.start("hub", hexhub_upstream_verify=mode)
+    assert await statuses(node, *FILES, *FILES) == [200] * 8
+    assert world.upstream.requests[PINE] == 2
+    assert [(each.level, setting in each.next_step) for each in await findings(node)] == [
+        ("note", True)
+    ]
+    reported = json.loads((await node("doctor", "--json")).out)["findings"]
+    assert [each["level"] for each in reported if setting in each["fix"]] == ["note"]
+
+
+async def test_a_file_is_still_checked_without_the_header(world):
+    world.upstream.files[OAK] = envelope.seal(payload_of(world.upstream.files[OAK]), KEY)
+    node = await world.start("hub", hexhub_upstream_verify="no-freshness")
+    assert await statuses(node, PINE, OAK) == [200, 502]
+    assert (await get(node, PINE)).headers[HEADER] in world.upstream.issued[PINE]
+
+
+@pytest.mark.extended
+async def test_the_chain_retains_the_name_checksum_and_rollback_checks(world):
+    node, files = await world.start("hub"), world.upstream.files
+    files[OAK], files[TARBALL] = files[PINE], b"other content"
     world.upstream.publish("pine", "1.1.0")
-    assert await statuses(node, PINE, "/packages/oak", TARBALL) == [200, 502, 502]
-    files[PINE] = files["/packages/oak"]
+    assert await statuses(node, PINE, OAK, TARBALL) == [200, 502, 502]
+    files[PINE] = files[OAK]
     await world.advance(minutes=10)
     assert list(await releases(node.hub.nobody, f"/repo{PINE}")) == ["1.0.0", "1.1.0"]
 
 
-def redirect(upstream, *hosts):
-    """Redirect each request through these host names of the same server."""
+@pytest.mark.extended
+@pytest.mark.parametrize("kind", ["public", "hex.pm", "vendor"])
+async def test_an_organization_has_the_chain_of_its_server_but_a_vendor_does_not(
+    world, monkeypatch, kind
+):
+    upstream, sent = world.upstream, []
+    if kind == "hex.pm":
+        pose_as_hexpm(monkeypatch)
+    node = await world.start(
+        "hub", **NO_KEYS | {"upstream_enabled": "false"} if kind == "hex.pm" else {}
+    )
+    upstream.enter(Phase.BOTH)
+    named = upstream.add_organization("paid", "secret")
+    if kind == "vendor":
+        named.url = named.url.replace("127.0.0.1", "localhost")
+    for name in ("pine", "yew"):
+        named.publish(name, "1.0.0")
 
-    async def respond(request):
-        hop = int(request.query.get("hop", 0))
-        if hop == len(hosts):
-            return upstream.file_response(request, request.path)
-        target = request.url.with_host(hosts[hop]).with_query(hop=hop + 1)
-        return Response(status=302, headers={"Location": str(target)})
+    async def record(request):
+        if "/keys/" in request.path:
+            sent.append((request.path, request.headers.get("Authorization")))
+        return upstream.file_response(request, request.path)
 
-    upstream.outage = respond
+    upstream.outage = record
+    (world.folder / "key").write_text("secret")
+    mara = await add_upstream(world, node, named, "--key-file", str(world.folder / "key"))
+    upstream.enter(Phase.NO_RSA)
+    named.files["/packages/yew"] = envelope.seal(payload_of(named.files["/packages/yew"]), KEY)
+    found = [
+        (await mara.get(f"/repo/repos/paid/packages/{each}")).status for each in ("pine", "yew")
+    ]
+    assert found == ([502, 200] if kind == "vendor" else [200, 502])
+    assert await statuses(node, "/keys/signing") == [200]
+    assert set(sent) == {(path, None) for path in KEY_LISTS}
+
+
+@pytest.mark.extended
+async def test_adding_root_keys_discards_no_cached_file(world):
+    world.upstream.enter(Phase.BOTH)
+    node = await world.start("hub", **NO_ROOTS)
+    assert await statuses(node, *FILES) == [200] * 4
+    assert await statuses(await world.start("hub", offline="true"), *FILES) == [200] * 4
+    node, before = await world.start("hub"), world.upstream.requests.copy()
+    assert await unconfirmed(node) == ["/names", PINE, "/versions"]
+    assert await run_confirmation(node) == []
+    assert set(world.upstream.requests - before) == set(KEY_LISTS)
 
 
 @pytest.mark.parametrize(
-    ("hosts", "status"),
-    [(["127.0.0.1"], 200), (["localhost"], 502), (["localhost", "127.0.0.1"], 502)],
+    ("content", "threshold", "problem"),
+    [
+        (b"", None, "no PEM public key"),
+        (signing_key.public_key_pem(KEY), None, "key 1 is not an ECDSA key"),
+        (ROOTS[0].pem * 2, "2", "number of different keys in .* is 1"),
+    ],
+    ids=["empty", "RSA", "repeated"],
 )
-async def test_another_host_can_neither_supply_nor_confirm_an_unsigned_file(world, hosts, status):
-    node = await world.start("hub", **TLS)
-    world.upstream.freeze("/names")
-    world.upstream.enter(Phase.NO_RSA)
-    assert await statuses(node, PINE) == [200]
-    redirect(world.upstream, *hosts)
-    await world.advance(minutes=10)
-    assert await statuses(node, "/names", "/versions") == [200, status]
-    assert await gate(node.hub.nobody, "pine", "1.0.0") == {
-        "passed" if status == 200 else "incomplete"
+async def test_unusable_root_keys_stop_the_start(world, content, threshold, problem):
+    (file := world.folder / "roots.pem").write_bytes(content)
+    settings = {
+        "hexhub_upstream_root_keys_file": str(file),
+        "hexhub_upstream_root_threshold": threshold,
     }
+    with pytest.raises(CannotStart, match=problem):
+        await world.start("hub", **settings)
 
 
-async def test_tls_does_not_apply_to_plain_http(tmp_path):
-    options = {"serving": chained_upstream.serving, "tls": False, "phase": Phase.NO_RSA}
-    async with open_world(tmp_path, **options) as world:
-        world.upstream.publish("pine", "1.0.0")
-        refused = await get(await world.start("hub", **TLS), PINE)
-        assert (refused.status, b"only to an HTTPS upstream" in refused.body) == (502, True)
+@pytest.mark.extended
+async def test_the_threshold_applies(world):
+    assert await statuses(await world.start("hub", hexhub_upstream_root_threshold="3"), PINE) == [
+        502
+    ]
+    assert await statuses(await world.start("hub"), PINE) == [200]
 
 
-async def test_tls_does_not_apply_to_a_hub(world):
-    world.upstream.enter(Phase.NO_RSA)
-    world.upstream.files[f"/repo{PINE}"] = world.upstream.files[PINE]
-    branch = await world.start("branch", upstream_repo_url=f"{world.upstream.url}/repo", **TLS)
-    assert await statuses(branch, PINE) == [502]
-    world.upstream.extra_headers = {HUB_HEADER: "1"}
-    assert await statuses(await world.start("hub", **TLS), PINE) == [502]
-
-
-@pytest.mark.parametrize(("kind", "status"), [("public", 200), ("hex.pm", 200), ("vendor", 502)])
-async def test_tls_applies_to_an_organization_but_not_a_vendor(world, monkeypatch, kind, status):
-    if kind == "hex.pm":
-        monkeypatch.setattr(verification, "hexpm_key", KEY.public_key)
-    node = await world.start("hub", upstream_enabled=str(kind != "hex.pm"), **TLS)
-    named = world.upstream.add_organization("paid")
-    if kind == "vendor":
-        named.url = named.url.replace("127.0.0.1", "localhost")
-    named.publish("pine", "1.0.0")
-    mara = await add_upstream(world, node, named)
-    world.upstream.enter(Phase.NO_RSA)
-    response = await mara.get(f"/repo/repos/paid{TARBALL}")
-    assert (response.status, SETTING.encode() in response.body) == (status, False)
-    assert await statuses(node, "/keys/signing") == [200]
-
-
-async def test_marked_files_are_not_served_or_compared_without_the_setting(world):
-    node, signed = await world.start("hub", **TLS), dict(world.upstream.files)
-    world.upstream.enter(Phase.NO_RSA)
-    world.upstream.publish("pine", "6.6.6")
-    paths = (*FILES, "/names", "/tarballs/pine-6.6.6.tar")
-    assert await statuses(node, *paths) == [200] * 6
-    await settle(node)
-    reload_tls(node, False)
-    assert await statuses(node, *paths) == [502] * 6
-    assert await gate(node.hub.nobody, "pine", "1.0.0") == {"incomplete"}
-    assert (await node("mirror", "export", str(world.folder / "export.tar"))).code != 0
-    world.upstream.files = signed  # compared with the marked files, this is a rollback
-    await world.advance(minutes=1)
-    assert await statuses(node, *paths) == [200] * 5 + [404]
-    assert (await marked(node), world.upstream.requests[TARBALL]) == ([paths[-1]], 1)
-    assert await gate(node.hub.nobody, "pine", "1.0.0") == {"passed"}
-    assert (await node("mirror", "export", str(world.folder / "export.tar"))).code == 0
-
-
-@pytest.mark.release
-async def test_a_member_without_the_setting_refuses_marked_files_of_its_peer(world):
-    voter = await world.start_member("hub", **TLS)
-    replica = await world.start_member("replica", "replica")
-    world.upstream.enter(Phase.NO_RSA)
-    for _ in range(2):
-        assert await statuses(replica, *FILES) == [502] * 4
-        assert await statuses(voter, *FILES) == [200] * 4
-        await world.advance(seconds=10)
-
-
+@pytest.mark.extended
 @pytest.mark.parametrize("is_recorded", [True, False], ids=["recorded", "earlier release"])
-async def test_a_new_key_invalidates_earlier_admissions(world, is_recorded):
-    node, key, file = await world.start("hub"), signing_key.generate(), world.folder / "new.pem"
-    file.write_bytes(signing_key.public_key_pem(key))
-    dropped = {"pine": "/tarballs/pine-6.6.6.tar", "oak": "/tarballs/oak-6.6.6.tar"}
+async def test_a_new_single_key_invalidates_earlier_admissions(world, is_recorded):
+    world.upstream.enter(Phase.RSA_ONLY)
+    node, key = await world.start("hub", **NO_ROOTS), signing_key.generate()
+    (file := world.folder / "new.pem").write_bytes(signing_key.public_key_pem(key))
+    new = NO_ROOTS | {"upstream_public_key_file": str(file)}
+    dropped = {"pine": "/tarballs/pine-6.6.6.tar", "yew": "/tarballs/yew-6.6.6.tar"}
     for name in dropped:
         world.upstream.publish(name, "6.6.6")
     assert await statuses(node, *FILES, "/names", *dropped.values()) == [200] * 7
-    await settle(node)
-    index = node.hub.hub.mirror.index
-    for row in () if is_recorded else index.all():
-        index.put(msgspec.structs.replace(row, admission=None))
-    node = await world.start("hub", upstream_public_key_file=str(file), offline="true")
+    await (settle(node) if is_recorded else rewrite_rows(node, admission=None))
+    node = await world.start("hub", **new, offline="true")
     assert set(await statuses(node, *FILES)) == {503 if is_recorded else 502}
-    assert await statuses(await world.start("hub", offline="true"), *FILES) == [200] * 4
+    assert await statuses(await world.start("hub", offline="true", **NO_ROOTS), *FILES) == [200] * 4
     for name in dropped:
         world.upstream.remove(name, "6.6.6")
     for path in (PINE, "/names", "/versions"):
-        payload = envelope.read_unverified(world.upstream.files[path], size_max=1 << 20)
-        world.upstream.files[path] = envelope.seal(payload, key)
-    node = await world.start("hub", upstream_public_key_file=str(file))
+        world.upstream.files[path] = envelope.seal(payload_of(world.upstream.files[path]), key)
+    node = await world.start("hub", **new)
     assert await statuses(node, *reversed(FILES)) == [200] * 4
     assert world.upstream.requests[TARBALL] == 1
     for _ in range(2):
@@ -192,63 +317,60 @@ async def test_a_new_key_invalidates_earlier_admissions(world, is_recorded):
     assert (await node("mirror", "export", str(world.folder / "export.tar"))).code == 0
 
 
-async def test_a_wrong_key_can_be_reverted_with_tls(world):
-    file = world.folder / "wrong.pem"
-    file.write_bytes(signing_key.public_key_pem(signing_key.generate()))
-    for settings in ({}, {"upstream_public_key_file": str(file)}, {"offline": "true"}):
-        assert await statuses(await world.start("hub", **TLS, **settings), *FILES) == [200] * 4
+@pytest.mark.extended
+async def test_a_lost_entry_is_restored_from_a_response_with_an_expired_header(world):
+    node = await world.start("hub")
+    assert await statuses(node, PINE) == [200]
+    await settle(node)
+    checksum = node.hub.hub.mirror.index.get(PINE[1:]).checksum
+    node, world.upstream.keys.header_s = await world.start("hub"), -1
+    next(node.hub.folder.rglob(f"*{checksum.hex()[4:]}")).unlink()
+    assert await statuses(node, f"/repo{PINE}") == [200]
 
 
-async def test_an_import_of_marked_files_needs_the_setting_and_the_option(world):
-    source, file = await world.start("source", **TLS), str(world.folder / "export.tar")
-    world.upstream.enter(Phase.NO_RSA)
-    await statuses(source, *FILES)
-    assert "--trust-tls" in (await source("mirror", "export", file)).out
-    for settings, options in (({}, ["--trust-tls"]), (TLS, [])):
-        target = await world.start("target", offline="true", **settings)
-        refused = await target("mirror", "import", file, *options)
-        assert (refused.code, SETTING in refused.err, await marked(target)) == (1, True, [])
-    for _ in range(2):
-        assert (await target("mirror", "import", file, "--trust-tls")).code == 0
-    assert await statuses(target, *FILES) == [200] * 4
-    assert await marked(target) == await marked(source)
-    target = await world.start("target", offline="true")
-    doctor, refused = await target("doctor"), await get(target, TARBALL)
-    assert (doctor.code, SETTING in doctor.out) == (1, True)
-    assert (refused.status, SETTING.encode() in refused.body) == (503, True)
-
-
-async def test_import_hub_accepts_unsigned_files_only_with_the_option(world):
-    node = await world.start("hub", upstream_enabled="false")
+@pytest.mark.extended
+async def test_import_hub_verifies_hexpm_with_its_chain(world, monkeypatch):
+    pose_as_hexpm(monkeypatch)
+    node, upstream = await world.start("hub", upstream_enabled="false", **NO_KEYS), world.upstream
     await node.hub.user("mara")
-    world.upstream.enter(Phase.NO_RSA)
-    command = ["import", "hub", world.upstream.url, "--user", "mara", "--no-owners"]
-    command += ["--public-key", str(world.folder / "upstream.pem")]
+    command = ["import", "hub", upstream.url, "--user", "mara", "--no-owners"]
+    command += ["--fingerprint", signing_key.fingerprint(KEY)]
     command += ["--ca-file", str(world.folder / "upstream-ca.pem")]
+    upstream.enter(Phase.RSA_ONLY)
     refused = await node(*command)
-    assert (refused.code, "--trust-tls" in refused.err) == (7, True)
-    redirect(world.upstream, "localhost")
-    assert (await node(*command, "--trust-tls")).code == 7
-    world.upstream.outage = None
-    done = await node(*command, "--trust-tls")
-    assert (done.code, "HTTPS alone" in done.out + done.err) == (0, True)
-    assert await statuses(node, TARBALL) == [200]
+    assert (refused.code, "key_list_unavailable" in refused.err) == (7, True)
+    upstream.enter(Phase.NO_RSA)
+    upstream.sends_header = False
+    refused = await node(*command)
+    assert (refused.code, "untrusted_freshness" in refused.err) == (7, True)
+    upstream.sends_header = True
+    done = await node(*command)
+    assert (done.code, await statuses(node, TARBALL)) == (0, [200]), done
 
 
-@pytest.mark.parametrize("basis", ["key", "setting", "neither"])
+async def test_a_web_filters_page_is_no_signature_failure(world):
+    async def page(request):
+        return Response(text="<html>", content_type="text/html")
+
+    node, world.upstream.outage = await world.start("hub"), page
+    assert await statuses(node, "/names") == [502]
+    assert node.hub.hub.mirror.signature_failures.current() == {}
+
+
+@pytest.mark.extended
 @pytest.mark.parametrize(
-    ("url", "levels"),
+    ("url", "settings", "levels"),
     [
-        ("https://repo.hex.pm", []),
-        ("https://proxy.example", ["note"]),
-        ("http://repo.hex.pm", ["bad"]),
+        ("https://repo.hex.pm", {}, []),
+        ("https://proxy.example", {}, []),
+        ("http://repo.hex.pm", {}, ["bad"]),
+        ("https://repo.hex.pm", RSA, ["note"]),
+        ("https://proxy.example", RSA, ["note", "note"]),
     ],
 )
 async def test_an_upstream_that_could_forge_files_is_reported(
-    world, monkeypatch, basis, url, levels
+    world, monkeypatch, url, settings, levels
 ):
-    if basis == "key":
-        monkeypatch.setattr(verification, "hexpm_key", KEY.public_key)
-    node = await world.start("hub", upstream_repo_url=url, **TLS if basis == "setting" else {})
-    found = [each.level for each in (await trust_report.build(node.hub.hub.mirror)).findings]
-    assert found == ([] if basis == "neither" else ["note", *levels])
+    pose_as_hexpm(monkeypatch)
+    node = await world.start("hub", upstream_repo_url=url, **settings)
+    assert [each.level for each in await findings(node)] == levels

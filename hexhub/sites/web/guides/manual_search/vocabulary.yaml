@@ -356,7 +356,7 @@ topics:
     asdf, mise, remove from cache, cached packages, stop fetching from hex.pm
   complete-mirror: full mirror, mirror all of hex.pm, mirror everything, sync all packages
   upstream-signing: >-
-    Hex 2.8, bad signature, RSA cutoff, trust TLS, emSign, key lists, freshness header
+    Hex 2.8, bad signature, RSA cutoff, trust TLS, root keys, key chain, emSign, key lists, freshness header
   air-gap: air gap, offline hub, sneakernet, isolated network, export bundle
   allowed-sources: >-
     GitHub dependency, heroicons, daisyui, precompiled NIF, rustler, esbuild, tailwind, bun,

@@ -199,7 +199,7 @@ async def test_the_upstream_test_verifies_signatures(job_site: AdminSite) -> Non
 async def test_the_upstream_test_reports_a_wrong_signing_key(
     job_site: AdminSite, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(job_site.hub.mirror.verified, "trust", Trust(verification.hexpm_key()))
+    monkeypatch.setattr(job_site.hub.mirror, "trust", Trust(verification.hexpm_key()))
     response = await job_site.press("/admin/upstream", "/admin/upstream/test")
     assert "invalid response" in response.text
     assert "signature verified" not in response.text

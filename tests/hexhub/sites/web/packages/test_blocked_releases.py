@@ -174,7 +174,7 @@ async def test_a_blocked_upstream_release_is_excluded_from_the_requirement(pair)
         page
     )
     assert snippets(page)["mix.exs"] == '{:acorn, "~> 1.0"}'
-    pair.hub.hub.mirror.transparent_use.record()
+    pair.hub.hub.mirror.transparent_use.record(is_mix=True)
     page = await browser.get("/packages/acorn")
     assert snippets(page)["mix.exs"] == '{:acorn, "~> 1.0 and < 1.1.0"}'
     assert snippets(page)["gleam.toml"] == 'acorn = ">= 1.0.0 and < 1.1.0"'
@@ -210,7 +210,7 @@ async def test_the_bound_is_the_lowest_blocked_compatible_version(pair):
     for version in (*expected, *blocked):
         await pair.publish("acorn", version)
     await add_rule(pair.hub, f"deny acorn {' or '.join(blocked)}")
-    pair.hub.hub.mirror.transparent_use.record()
+    pair.hub.hub.mirror.transparent_use.record(is_mix=True)
     for version, requirement in expected.items():
         page = await Browser(pair.hub).get(f"/packages/acorn/{version}?show=dependencies")
         assert snippets(page)["mix.exs"] == f'{{:acorn, "{requirement}"}}'
