@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from hexhub.formats.text.shell import quote_argument
 from hexhub.snippets import recipes
-from hexhub.snippets.target import KEY_PLACEHOLDER, Secret, Target
+from hexhub.snippets.target import KEY_PLACEHOLDER, Target
 
 
 def _with_api(target: Target, command: str) -> str:
@@ -173,18 +173,6 @@ def sources_git(target: Target) -> str:
 def sources_install(target: Target) -> str:
     """The command that installs a project's precompiled NIFs and tools."""
     return " && ".join(recipes.install_downloads(target))
-
-
-def lock_check(target: Target) -> str:
-    """The command that runs the vulnerability gate. An organization's lock file is also stored."""
-    secret = Secret.LOCK if target.private else Secret.FETCH
-    auth = f' -H "Authorization: ${secret}"' if target.needs_key else ""
-    if target.private:
-        upload, path = "-T mix.lock", f"orgs/{target.repository}/projects/my_app/lock?ref=main&"
-    else:
-        upload, path = "--data-binary @mix.lock", "check?"
-    url = f"{target.url}/api/{path}fail=high&format=text"
-    return f'curl --fail-with-body {upload}{auth} "{url}"'
 
 
 def _api_get(target: Target, path: str, *, authenticated: bool) -> str:
