@@ -55,7 +55,7 @@ class PermissionType:
 PERMISSION_TYPES: Mapping[Domain, PermissionType] = {
     "api": PermissionType(("read", "write")),  # API access
     "package": PermissionType("REPOSITORY/NAME"),  # API writes to one package
-    "releases": PermissionType(()),  # publish-only keys
+    "releases": PermissionType(("hexpm",)),  # publish-only keys, optionally for public packages
     "repositories": PermissionType(()),  # fetching from all organizations
     "repository": PermissionType("ORGANIZATION"),  # fetching from one organization
     "fetch": PermissionType("REPOSITORY/NAME"),  # keys for named packages

@@ -35,6 +35,7 @@ from hexhub.schema.access_types import LEVELS, Domain, Level
 
 ROLE_OF_LEVEL: dict[Level, str] = {"maintainer": "write", "full": "admin"}
 _Permissions: TypeAlias = tuple[tuple[Domain, str | None], ...]
+PUBLIC_RELEASES = Permission(domain="releases", resource=PUBLIC)
 
 MISSING = "missing authentication information"
 REVOKED_KEY = "API key revoked"
@@ -80,6 +81,12 @@ def is_restricted(actor: Actor) -> bool:
     """Whether the credential is a key for named packages, or one of its tokens."""
     key = actor.key or actor.exchanged_key
     return key is not None and any(given.domain == "fetch" for given in key.permissions)
+
+
+def is_public_only(actor: Actor) -> bool:
+    """Whether the credential is a `releases:hexpm` key or its token, which reach no private package."""
+    key = actor.key or actor.exchanged_key
+    return key is not None and PUBLIC_RELEASES in key.permissions
 
 
 def named_packages(actor: Actor) -> list[tuple[str, str]]:
@@ -293,7 +300,7 @@ def has_access(view: View, actor: Actor, organization: str, role: str) -> bool:
     Both rows are always read, so that response time does not reveal a hidden organization.
     """
     exists = view.get(Organization, organization) is not None
-    return has_role(view, actor, organization, role) and exists
+    return has_role(view, actor, organization, role) and exists and not is_public_only(actor)
 
 
 def has_role(view: View, actor: Actor, organization: str, role: str) -> bool:
@@ -380,7 +387,9 @@ def is_owner(view: View, actor: Actor, repository: str, package: str, level: Lev
     """Whether the actor has this level on an existing package (rule *package-owner*)."""
     if actor.is_job:
         return level == "maintainer" and _job_publishes(view, actor, repository, package)
-    if repository != PUBLIC and not has_role(view, actor, repository, "read"):
+    if repository != PUBLIC and (
+        is_public_only(actor) or not has_role(view, actor, repository, "read")
+    ):
         return False
     role = ROLE_OF_LEVEL[level]
     if repository != PUBLIC and has_role(view, actor, repository, role):

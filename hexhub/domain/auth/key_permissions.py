@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from cluster import View
 from hexhub.domain.accounts import organizations, permissions, users
-from hexhub.domain.core import validation
+from hexhub.domain.core import cluster_version, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Forbidden, Invalid
@@ -32,6 +32,7 @@ FETCH_ALONE = (
     "a key for named packages cannot have other permissions, which would reveal more packages; "
     "create a second key"
 )
+PUBLIC_ALONE = "a key with releases:hexpm cannot have other permissions; create a second key"
 NOT_PRIVATE = "name a private package as ORGANIZATION/PACKAGE; the key can fetch all public ones"
 ONLY_ADMINISTRATORS = (
     "only administrators of the organization can create keys with access beyond its repository; "
@@ -49,12 +50,17 @@ def parse_requested(view: View, owner: str, requested: object) -> tuple[Permissi
         raise Invalid({"permissions": f"should have at most {PERMISSIONS_MAX} item(s)"})
     given = tuple(_permission(view, owner, item) for item in requested)
     require_combinable(given)
+    if permissions.PUBLIC_RELEASES in given:  # an older member would read it as `releases`
+        cluster_version.require_migrated(view, "keys that publish only public packages")
     return given
 
 
 def require_combinable(given: Iterable[Permission]) -> None:
     """Raise Invalid if one key must not have all of these permissions."""
+    given = set(given)
     domains = {each.domain for each in given}
+    if permissions.PUBLIC_RELEASES in given and len(given) > 1:
+        raise Invalid({"permissions": PUBLIC_ALONE})
     if "fetch" in domains and len(domains) > 1:
         raise Invalid({"permissions": FETCH_ALONE})
 
@@ -164,6 +170,8 @@ def _access_problem(view: View, owner: str, domain: Domain, resource: str | None
     if domain in ("hub", "admin"):
         own = kind == "user" and users.find(view, name).admin
         return None if own else "only a hub administrator can have this permission"
+    if (domain, resource) == ("repository", PUBLIC):  # every key may fetch public packages
+        return None
     if domain in ("repository", "docs", "project"):
         organization, _, project = str(resource).partition("/")
         if (domain == "project") != bool(project):

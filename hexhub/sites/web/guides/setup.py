@@ -15,8 +15,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, Membership, Release
+from hexhub.schema import PUBLIC, Membership, Owner, Release
 from hexhub.sites.shared.catalog import git_releases, visibility
 from hexhub.sites.web.common import api_key_forms, form_errors, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
@@ -99,16 +98,17 @@ def _ci_organization(call: Call, repository: str) -> str | None:
 
 
 async def _create_key(call: Call, repository: str, owner: str | None) -> GeneratedKey:
-    hub, preset = call.hub, form_text(call, "preset") or key_presets.FETCH
+    hub, offered = call.hub, _presets(call, repository)
+    preset = form_text(call, "preset") or offered[0]
+    if preset not in offered:
+        raise Invalid({"preset": f"choose one of {', '.join(offered)}"})
     secret = hub.new_secret()
-    covers_all = preset != key_presets.PROJECT and other_organizations(call, repository)
-    organization = owner or (None if repository == PUBLIC or covers_all else repository)
     key = await hub.store.transact(
         keys.create,
         call.origin,
         f"org:{owner}" if owner else f"user:{require_session(call)[0].username}",
         f"setup {call.now:%Y-%m-%d %H:%M:%S}",
-        api_key_forms.confirmed(call, api_key_forms.preset_permissions(call, preset, organization)),
+        api_key_forms.confirmed(call, _permissions(call, preset, repository, owner)),
         call.now + (PUBLISH_KEY_LIFETIME if preset in key_presets.PUBLISHING else KEY_LIFETIME),
         hub.secret_hash(secret),
         call.now,
@@ -122,13 +122,32 @@ def _administered(call: Call, repositories: list[str]) -> list[str]:
         return [name for name in names if permissions.has_role(view, call.actor, name, "admin")]
 
 
-def _presets(hub: Hub, repository: str) -> tuple[str, ...]:
-    """Return the presets that have a use in the repository's snippets."""
-    if repository != PUBLIC:
-        return (key_presets.FETCH, *key_presets.PUBLISHING, key_presets.PROJECT)
-    if hub.anonymous.reads_hosted:
-        return key_presets.PUBLISHING
-    return (key_presets.FETCH, *key_presets.PUBLISHING)
+def _permissions(
+    call: Call, preset: str, repository: str, owner: str | None
+) -> list[dict[str, str | None]]:
+    if repository == PUBLIC:
+        domain = "repository" if preset == key_presets.FETCH else "releases"
+        return [{"domain": domain, "resource": PUBLIC}]
+    covers_all = preset != key_presets.PROJECT and other_organizations(call, repository)
+    organization = owner or (None if covers_all else repository)
+    return api_key_forms.preset_permissions(call, preset, organization)
+
+
+def _presets(call: Call, repository: str) -> list[str]:
+    """Return the presets that have a use in the repository's snippets, and that the user can use."""
+    if repository == PUBLIC:  # `publish` would reach the user's organizations
+        fetch = [] if call.hub.anonymous.reads_hosted else [key_presets.FETCH]
+        return [*fetch, key_presets.PUBLISH_ONLY]
+    actor, presets = call.actor, [key_presets.FETCH]
+    with call.hub.store.view() as view:
+        for name in (repository, *other_organizations(call, repository)):
+            owns_package = any(view.find(Owner, "user", actor.name or "", name))
+            if owns_package or permissions.has_role(view, actor, name, "write"):
+                presets += key_presets.PUBLISHING
+                break
+        if permissions.has_role(view, actor, repository, "write"):
+            presets.append(key_presets.PROJECT)
+    return presets
 
 
 def _with_key(target: Target, key: GeneratedKey | None) -> Target:
@@ -221,7 +240,7 @@ async def _page(
         is_plain=bool(plain and (call.route.pattern == PLAIN or form_text(call, "plain"))),
         sections=setup_panels.sections(target),
         release=release,
-        presets=api_key_forms.preset_options(_presets(hub, repository)),
+        presets=api_key_forms.preset_options(_presets(call, repository)),
         errors=errors,
         created=created,
         public=PUBLIC,

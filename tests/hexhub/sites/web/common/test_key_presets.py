@@ -11,6 +11,7 @@ from hexhub.formats.configuration import key_presets
 from hexhub.schema import Key
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
+from tests.hexhub.hubs import Person
 from tests.hexhub.packages import Requirement, package
 from tests.support.packages import tarball
 
@@ -152,7 +153,7 @@ async def test_invalid_input_is_explained(node, browser):
         (ORGANIZATION, {"preset": "publish", "packages": "other"}, "access to this package"),
         (ORGANIZATION, {"preset": "project"}, "Use letters, digits"),
         (SETUP, {"preset": "project"}, "Use letters, digits"),
-        (SETUP, {"preset": "org-admin"}, "Invalid resource"),
+        (SETUP, {"preset": "org-admin"}, "Choose one of fetch, publish-only"),
     ):
         page = await browser.send(*form, name="ci", key="ci", **fields)
         assert (page.status, message in page.text) == (422, True), (form, fields)
@@ -203,3 +204,56 @@ async def test_setup_gives_ci_an_organization_key_among_several_organizations(no
         text = (await browser.send("/setup", "/setup/key", repository="", **fields)).text
         assert (key_in(node, text).owner, granted(node, text)) == (owner, permissions)
         assert ("read access to all your organizations" in text) == (owner == "user:mara")
+
+
+def offered(page):
+    return re.findall(r'value="([^"]*)"', select(page.text, "preset"))
+
+
+async def test_a_key_for_public_packages_reaches_no_private_one(node, browser):
+    form = ("/setup?repository=hexpm", "/setup/key")
+    assert offered(await browser.get(form[0])) == ["publish-only"]
+    assert (await browser.send(*form, preset="publish")).status == 422
+    text = (await browser.send(*form, place="ci")).text
+    assert (granted(node, text), "no access to private packages" in text) == (
+        "releases:hexpm",
+        True,
+    )
+    (secret,) = set(re.findall(r"HEX_API_KEY=([0-9a-f]{32})", re.sub(r"<[^>]*>", "", text)))
+    key = Person(node.hub, "mara", secret)
+    assert (await key.publish(package("lantern", "1.1.0"))).status == 201
+    assert (await key.publish(package("owned"))).status == 201
+    owner = await node.hub.key("mara", "api")
+    assert (await owner.put("/api/packages/owned/owners/acme", {"transfer": True})).status == 204
+    assert (await key.publish(package("owned", "1.1.0"))).status == 201
+    for name in ("ledger", "fresh"):
+        assert (await key.publish(package(name, "1.1.0"), repository="acme")).status == 404
+    release = "/api/repos/acme/packages/ledger/releases/1.0.0"
+    assert (await key.post(f"{release}/retire", {"reason": "other"})).status == 404
+    for path in ("/repos/acme/tarballs/ledger-1.0.0.tar", "/api/repos/acme/staged", release):
+        assert (await key.get(path)).status in (403, 404), path
+    assert b"ledger" not in (await key.get("/api/packages")).body
+    name = key_in(node, text).name
+    widened = await node("key", "grant", name, "--user", "mara", "repositories")
+    assert (widened.code, "cannot have other permissions" in widened.err) == (5, True)
+
+
+async def test_a_fetch_key_for_public_packages_opens_a_closed_hub_only(node, browser):
+    node.hub.hub.access_settings.anonymous_read = "false"
+    text = (await browser.send("/setup?repository=hexpm", "/setup/key")).text
+    assert granted(node, text) == "repository:hexpm"
+    key = Person(node.hub, "mara", re.search(r"\b[0-9a-f]{32}\b(?=<)", text)[0])
+    assert (await key.get("/repo/tarballs/lantern-1.0.0.tar")).status == 200
+    assert (await key.get("/repos/acme/tarballs/ledger-1.0.0.tar")).status in (403, 404)
+
+
+async def test_setup_offers_only_what_the_role_allows(node):
+    await node.hub.user("nora", password=PASSWORD)
+    await node("org", "member", "add", "acme", "nora", "--role", "read")
+    await (member := Browser(node.hub)).sign_in("nora", PASSWORD)
+    assert offered(await member.get(SETUP[0])) == ["fetch"]
+    assert (await member.send(*SETUP, preset="publish-only")).status == 422
+    await node("package", "add-owner", "acme/ledger", "nora")
+    assert offered(await member.get(SETUP[0])) == ["fetch", "publish-only", "publish"]
+    text = (await member.send(*SETUP, preset="publish-only")).text
+    assert "in all your organizations, and for your public packages" in text
