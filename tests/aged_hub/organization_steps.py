@@ -19,6 +19,7 @@ async def change_organizations(site: Site) -> None:
     await site.form("/admin/organizations", {"name": "second", "admin": ADMIN})
     await site.operator("POST", "/orgs", {"name": "third", "admin": ADMIN})
     await site.api("POST", ORG, {"seats": 10 * site.size.members})
+    await site.operator("PUT", "/public-packages/single", {"allowed": True})
     await site.operator("PUT", "/public-packages", {"allowed": False})
     await site.form("/admin/repositories/public-packages", {"choice": "allow"})
     await site.operator("PUT", f"/quotas/{LARGE_ORG}", {"bytes": 10**12, "packages": 10**4})

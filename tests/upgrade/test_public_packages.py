@@ -1,4 +1,4 @@
-"""The choice about public packages during a rolling upgrade from 0.11.0, and its migration."""
+"""The choice about public packages across upgrades."""
 
 import pytest
 
@@ -6,41 +6,52 @@ from tests.hexhub.packages import package
 from tests.support.members import start
 from tests.support.node import ROOT
 from tests.upgrade import releases
-from tests.upgrade.rolling import wait_for_migration
+from tests.upgrade.rolling import install, wait_for_migration
 
 
 @pytest.mark.parametrize("has_zero_quota", [False, True])
-def test_members_agree_until_the_migration_and_then_refuse(tmp_path, has_zero_quota):
-    members = start(tmp_path, 3, root=releases.check_out(releases.V0_11_0))
+def test_a_hub_of_0_11_0_refuses_new_ones_after_the_migration(tmp_path, has_zero_quota):
+    members = start(tmp_path, 1, root=releases.check_out(releases.V0_11_0))
     try:
         members.wait_until_healthy()
-        new, _, old = members
-        old.create_user("mara")
-        key = old.create_key("mara", "api")
-        old.must_publish(package("oak"), key)
+        (node,) = members
+        node.create_user("mara")
+        key = node.create_key("mara", "api")
+        node.must_publish(package("oak"), key)
         if has_zero_quota:
-            old.command("quota", "set", "hexpm", "--packages", "0", "--bytes", "1G")
-
-        def status(node, name, version="1.0.0"):
-            return node.request("POST", "/api/publish", key=key, body=package(name, version)).status
-
-        for node in members:
-            if node is old:
-                expected = 422 if has_zero_quota else 201
-                assert (status(new, "ash"), status(old, "elm")) == (expected, expected)
-                assert "hub3 runs 0.11.0" in new.try_command("package", "public", "refuse").stderr
-            node.stop()
-            node.root = ROOT
-            node.start()
-            members.wait_until_healthy()
+            node.command("quota", "set", "hexpm", "--packages", "0", "--bytes", "1G")
+        install([node], ROOT)
         wait_for_migration(members)
 
-        assert (status(new, "fir"), status(new, "oak", "1.1.0")) == (422, 201)
-        assert ("package public allow" in new.try_command("doctor").stdout) != has_zero_quota
+        assert node.publish(package("fir"), key).status == 422
+        node.must_publish(package("oak", "1.1.0"), key)
+        assert ("package public allow" in node.try_command("doctor").stdout) != has_zero_quota
         if has_zero_quota:
-            (quota,) = new.operator("GET", "/quotas")
+            (quota,) = node.operator("GET", "/quotas")
             assert (quota["packages"], quota["bytes"]) == (None, 1 << 30)
-        new.command("package", "public", "allow")
-        assert status(old, "fir") == 201
+        node.command("package", "public", "allow")
+        node.must_publish(package("fir"), key)
+    finally:
+        members.stop()
+
+
+@releases.previous
+def test_a_single_name_and_a_public_only_key_wait_for_every_member(tmp_path, release):
+    members = start(tmp_path, 2, root=releases.check_out(release), CLUSTER_EXPECT="2")
+    commands = ("package public allow oak", "key create ci --user mara --permission releases:hexpm")
+    try:
+        members.wait_until_healthy()
+        new, old = members
+        old.create_user("mara")
+        old.command("package", "public", "refuse")
+        install([new], ROOT)
+        members.wait_until_healthy()
+        for line in commands:
+            assert f"hub2 runs {releases.PREVIOUS_VERSION}" in new.try_command(*line.split()).stderr
+        install([old], ROOT)
+        members.wait_until_healthy()
+        wait_for_migration(members)
+        _, key = (new.command(*line.split()).strip() for line in commands)
+        assert [old.publish(package(name), key).status for name in ("oak", "ash")] == [201, 422]
     finally:
         members.stop()

@@ -65,6 +65,11 @@ class Target:
     def __init__(self, options: Options, repository: str) -> None:
         self.options, self.repository = options, repository
         self._organizations: frozenset[str] | None = None
+        self._overrides_refusal = False
+
+    async def allow_public_packages(self) -> None:
+        """Let this import create public packages, without changing the hub's choice."""
+        self._overrides_refusal = not (await self._request("GET", "/public-packages"))["allowed"]
 
     async def accounts(self) -> dict[str, str | None]:
         """Return the primary email address of each account."""
@@ -121,6 +126,8 @@ class Target:
     async def upload(self, kind: str, body: bytes, query: Mapping[str, str]) -> Any:
         """Send a tarball or docs archive, and return the response."""
         query = {"repository": self.repository, **query}
+        if kind == "release" and self._overrides_refusal:
+            query["allow_public"] = "true"
         return await asyncio.to_thread(self.options.upload, f"/import/{kind}", query, body)
 
     async def write(self, kind: str, body: Mapping[str, object]) -> Any:

@@ -37,6 +37,8 @@ class TargetCheck:
             await _check_other_name(source, names, target, report, signed)
         if target.repository != PUBLIC:
             await _report_public_copies(source, names, Target(target.options, PUBLIC), report)
+        elif not self.is_default:
+            await target.allow_public_packages()
 
 
 async def _report_public_copies(

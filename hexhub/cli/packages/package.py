@@ -35,21 +35,32 @@ def _split(name: str) -> tuple[str, str]:
 
 
 @package.command("public")
+@example("allow oak")
 @example("allow")
 @click.argument("choice", type=click.Choice(("allow", "refuse")), required=False)
+@click.argument("name", required=False)
 @as_json
 @click.pass_obj
-def package_public(options: Options, choice: str | None, as_json: bool) -> None:
+def package_public(options: Options, choice: str | None, name: str | None, as_json: bool) -> None:
     """Allow or refuse new public packages, or show the choice.
 
     A package that is published without an organization is public. New ones are refused by default.
-    Existing public packages receive releases either way, and the mirror is unaffected.
+    With NAME, allow only that package, or remove its exception. Existing public packages receive
+    releases either way, and the mirror is unaffected.
     """
-    if choice is None:
-        value = options.request("GET", "/public-packages")
-    else:
-        value = options.request("PUT", "/public-packages", body={"allowed": choice == "allow"})
-    show(value, as_json, f"new public packages are {'allowed' if value['allowed'] else 'refused'}")
+    body = {"allowed": choice == "allow"}
+    if name is not None:
+        name = name.removeprefix("hexpm/")
+        value = options.request("PUT", f"/public-packages/{quote_segment(name)}", body=body)
+        state = "allowed" if value["allowed"] else "refused"
+        show(value, as_json, f"a new public package named {name} is {state}")
+        return
+    changed = options.request("PUT", "/public-packages", body=body) if choice else {}
+    value = options.request("GET", "/public-packages") | changed
+    text = f"new public packages are {'allowed' if value['allowed'] else 'refused'}"
+    if not value["allowed"] and value.get("names"):  # a 0.12.0 node has no names
+        text += f", except: {', '.join(value['names'])}"
+    show(value, as_json, text)
 
 
 @package.command("allow")

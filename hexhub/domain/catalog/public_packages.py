@@ -1,7 +1,7 @@
 """The administrator's choice whether the hub accepts new public packages. By default, it does not.
 
 A package that is published without an organization is public, so one omitted option would
-disclose its source.
+disclose its source. Allowing a single name leaves the choice for all others unchanged.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, settings
+from hexhub.domain.core import audit, cluster_version, settings, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
 from hexhub.schema import PUBLIC, Setting
@@ -19,7 +19,7 @@ ALLOW_COMMAND = "hexhub package public allow"
 REFUSAL = (
     "this hub accepts only private packages; set `organization:` in the package section of "
     "mix.exs, or name the repository in your client. If the package is meant to be public, ask an "
-    f"administrator to run `{ALLOW_COMMAND}`"
+    f"administrator to run `{ALLOW_COMMAND} {{}}`"
 )
 
 
@@ -34,10 +34,35 @@ def is_allowed(view: View) -> bool:
     return choice(view) == ALLOW
 
 
-def check_new(view: View, repository: str) -> None:
-    """Raise Invalid if the repository is the public one, and it accepts no new package."""
-    if repository == PUBLIC and not is_allowed(view):
-        raise Invalid({"repository": REFUSAL})
+def list_names(view: View) -> list[str]:
+    """Return the names that are accepted regardless of the choice."""
+    return (settings.get(view, settings.PUBLIC_NAMES) or b"").decode().split()
+
+
+def check_new(view: View, repository: str, name: str) -> None:
+    """Raise Invalid if the repository is the public one, and does not accept this new package."""
+    if repository == PUBLIC and not is_allowed(view) and name not in list_names(view):
+        raise Invalid({"repository": REFUSAL.format(name)})
+
+
+def allow_name(tx: Transaction, origin: Origin, name: str, now: datetime) -> None:
+    """Accept a new public package with this name. Raises Invalid, MemberTooOld."""
+    validation.check({"name": validation.package_name(name)})
+    cluster_version.require_migrated(tx, "a single public package")
+    if name not in (names := list_names(tx)):
+        _store_names(tx, [*names, name])
+        audit.record(tx, origin, "public_name.allow", {"name": name}, now)
+
+
+def refuse_name(tx: Transaction, origin: Origin, name: str, now: datetime) -> None:
+    """Undo `allow_name`, if the name is allowed."""
+    if name in (names := list_names(tx)):
+        _store_names(tx, [each for each in names if each != name])
+        audit.record(tx, origin, "public_name.refuse", {"name": name}, now)
+
+
+def _store_names(tx: Transaction, names: list[str]) -> None:
+    tx.put(Setting(name=settings.PUBLIC_NAMES, value=" ".join(sorted(names)).encode()))
 
 
 def put(tx: Transaction, origin: Origin, value: object, now: datetime) -> None:

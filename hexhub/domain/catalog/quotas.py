@@ -115,8 +115,6 @@ def _record(tx: Transaction, origin: Origin, action: str, quota: Quota, now: dat
 
 def check(view: View, repository: str, *, size: int, new_package: bool) -> None:
     """Raise Invalid if the repository does not accept `size` more bytes, or a new package."""
-    if new_package:
-        public_packages.check_new(view, repository)
     if (quota := view.get(Quota, repository)) is not None:
         check_limits(quota, size=size, new_package=new_package)
 

@@ -77,6 +77,8 @@ CHANGES: Mapping[str, str] = {
     "publishing.change": "changed the publishing rules of {repository}",
     "public_packages.allow": "allowed new public packages",
     "public_packages.refuse": "turned off new public packages",
+    "public_name.allow": "allowed the public package {name}",
+    "public_name.refuse": "removed the exception for the public package {name}",
     "quota.set": "set the quota of {repository}",
     "quota.remove": "removed the quota of {repository}",
     "retention.set": "set a retention policy in {repository}",

@@ -21,6 +21,8 @@ KEY_LISTS = "key_lists/"
 """Precedes the digest of a set of root keys (domain/operations/key_lists.py)."""
 FILL_STOP = "fill_stop"
 """Why the member that fills the complete mirror has stopped."""
+PUBLIC_NAMES = "public_names"
+"""The names that may become public packages while others may not, separated by spaces."""
 RETAINED_ACCESS = "retained_access"
 """Access settings that outlast their source (domain/operations/retained_access.py)."""
 

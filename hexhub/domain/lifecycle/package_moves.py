@@ -15,6 +15,7 @@ from hexhub.domain.catalog import (
     advisories,
     owners,
     packages,
+    public_packages,
     publishing_rules,
     quotas,
 )
@@ -190,6 +191,8 @@ def _switch(
     if target == PUBLIC and not has_full_owner:
         tx.put(Owner(repository=PUBLIC, package=name, username=repository))
     cascade.cascade_package(tx, "move", repository, name, now, target)
+    if repository == PUBLIC:  # now that it is private, an omitted organization must be refused
+        public_packages.refuse_name(tx, origin, name, now)
     if target == PUBLIC:
         publisher_authority.set_first_owner(tx, name, None, now)
     if publishing_rules.get_rules(tx, target, name).trusted_only:
@@ -280,6 +283,7 @@ def _check(tx: Transaction, repository: str, name: str, target: str, now: dateti
     _check_dependencies(tx, releases, repository, name, target)
     moved_settings.deny_rules(tx, repository, name, target)
     cascade.check_move(tx, repository, name, target)
+    public_packages.check_new(tx, target, name)
     quotas.check(tx, target, size=sum(release.size for release in releases), new_package=True)
 
 

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from enum import Flag, auto
 
 from cluster import View
-from hexhub.domain.catalog import publishing_rules, quotas, resolver
+from hexhub.domain.catalog import public_packages, publishing_rules, quotas, resolver
 from hexhub.domain.core import provenance, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.operations import locks
@@ -92,6 +92,8 @@ class Submission:
     publisher: Actor | None = None
     owner: str | None = None
     """The organization that is to own a new public package."""
+    allows_public: bool = False
+    """Whether an administrator named the public repository as the target of this import."""
 
 
 def check(view: View, submission: Submission) -> None:
@@ -240,6 +242,8 @@ def _check_quota(view: View, submission: Submission, package: Package | None) ->
     release = submission.release
     earlier = view.get(Release, release.repository, release.package, release.version)
     growth = release.size - (earlier.size if earlier else 0)
+    if package is None and not submission.allows_public:
+        public_packages.check_new(view, release.repository, release.package)
     quotas.check(view, release.repository, size=growth, new_package=package is None)
 
 

@@ -28,7 +28,14 @@ IMPORTER = Origin(user_agent=import_history.USER_AGENT, operator=True)
 
 
 def check_release(
-    view: View, publisher: Actor, repository: str, candidate: Candidate, clash: str, now: datetime
+    view: View,
+    publisher: Actor,
+    repository: str,
+    candidate: Candidate,
+    clash: str,
+    now: datetime,
+    *,
+    allows_public: bool = False,
 ) -> Release:
     """Validate an import and return the row that it would write. Raises Forbidden, Invalid.
 
@@ -43,7 +50,12 @@ def check_release(
                 f"specify an owner, or a member of {repository} with the write role, as --user"
             ) from None
     release = releases.new_release(publisher, repository, candidate, None, now)
-    admission.check(view, Submission(Action.IMPORT, release, now, upstream=UpstreamLookup(clash)))
+    admission.check(
+        view,
+        Submission(
+            Action.IMPORT, release, now, upstream=UpstreamLookup(clash), allows_public=allows_public
+        ),
+    )
     if view.get(StagedRelease, repository, candidate.name, candidate.version) is not None:
         raise Invalid({"version": "is awaiting approval: approve or reject it first"})
     return release
@@ -59,11 +71,15 @@ def import_release(
     settings: Settings,
     now: datetime,
     origin: Origin = IMPORTER,
+    *,
+    allows_public: bool = False,
 ) -> None:
     """Import a release under a user's name, with its original date and without notifications."""
     cascade.clear_unowned_name(tx, repository, candidate.name, now)
     release = msgspec.structs.replace(
-        check_release(tx, publisher, repository, candidate, clash, now),
+        check_release(
+            tx, publisher, repository, candidate, clash, now, allows_public=allows_public
+        ),
         provenance=None,
         created_at=min(published_at or now, now),
     )

@@ -28,7 +28,7 @@ def check_public_choice(state: dict[str, bool]) -> Iterator[Finding]:
     """Report a hub that published publicly before an upgrade, until an administrator chooses."""
     if state["is_default"] and state["has_packages"]:
         message = "this hub has public packages, but from 0.12.0 on it refuses new ones by default"
-        fix = "hexhub package public allow, or to keep refusing them, hexhub package public refuse"
+        fix = "hexhub package public refuse, and then allow single names; or to accept all, hexhub package public allow"
         yield Finding("packages", "note", message, fix, "public_packages")
 
 

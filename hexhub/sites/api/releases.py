@@ -220,7 +220,7 @@ async def _publish(
 def _check_candidate(call: Call, read: Tarball, *, new: bool) -> Candidate:
     with call.hub.store.view() as view:
         if new:  # first, or the publisher would correct metadata that only a public package needs
-            public_packages.check_new(view, repository(call))
+            public_packages.check_new(view, repository(call), str(read.metadata["name"]))
         vendors = upstreams.vendors_of(view, repository(call))
     return candidates.check(read, repository(call), new=new, vendors=vendors)
 

@@ -199,6 +199,7 @@ WRITE = (
     "POST /publishers/{repository}/{package}/{id}/reassign",
     "DELETE /publishers/{repository}/{package}/{id}/grants/{organization}",
     "PUT /public-packages",
+    "PUT /public-packages/{name}",
     "PUT /quotas/{repository}",
     "DELETE /quotas/{repository}",
     "POST /repos/{repository}/packages/{name}/move",

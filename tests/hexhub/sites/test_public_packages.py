@@ -79,3 +79,31 @@ async def test_a_zero_quota_in_an_older_file_means_refuse(node, tmp_path):
     assert (await apply(older, "--dry-run")).out == "nothing to change\n"
     assert "public_packages: refuse" in (await node("export")).out
     assert (await apply(f"{older}\npublic_packages: allow")).code == 5
+
+
+async def test_allowing_one_name_leaves_the_others_refused(node, mara):
+    assert "public allow oak`" in (await mara.publish(package("oak"))).errors["repository"]
+    for name in ("oak", "hexpm/ash", "elm"):
+        assert (await node("package", "public", "allow", name)).code == 0
+    assert (await node("package", "public", "allow", "Oak tree")).code == 5
+    assert (await node("package", "public", "refuse", "elm")).out.endswith("elm is refused\n")
+    assert (await node("package", "public")).out.endswith("refused, except: ash, oak\n")
+    statuses = [(await mara.publish(package(name))).status for name in ("oak", "elm", "fir")]
+    assert statuses == [201, 422, 422]
+    await mara.publish(package("ash"), repository="acme")
+    assert (await node("package", "move", "acme/ash", "hexpm")).code == 0
+    assert (await node("package", "move", "hexpm/oak", "acme")).code == 0
+    assert (await node("package", "public")).out.endswith("refused, except: ash\n")
+
+
+async def test_an_import_into_hexpm_authorizes_only_itself(node, mara, tmp_path):
+    async with operated(tmp_path / "old") as old:
+        await (await old.hub.user("olaf")).publish(package("oak"))
+        assert (await old("package", "export", str(tmp_path / "export"))).code == 0
+    command = ("import", "static", str(tmp_path / "export/repos/hexpm"), "--user", "mara")
+    assert (await node(*command)).code == 10
+    assert (await node(*command, "--repository", "hexpm", "--dry-run")).code == 0
+    assert (await mara.get("/api/packages/oak")).status == 404
+    assert (await node(*command, "--repository", "hexpm")).code == 0
+    assert (await mara.get("/api/packages/oak")).status == 200
+    assert (await mara.publish(package("ash"))).status == 422

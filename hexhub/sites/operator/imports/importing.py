@@ -120,6 +120,7 @@ async def import_release(
     *,
     outer: Query[str | None],
     dependencies: Query[str | None],
+    allow_public: Query[bool],
     dry_run: Query[bool],
 ) -> object:
     """Import a tarball. The returned `state` is "there" if the release already exists.
@@ -127,6 +128,7 @@ async def import_release(
     It is "repaired" if the release exists, but its tarball had to be stored again.
     The optional `outer`, `inner`, `package` and `version` are the source registry's values.
     `dependencies` lists `REPOSITORY/PACKAGE`, separated by spaces, and overrides the tarball.
+    `allow_public` creates a public package even if the hub refuses new ones.
     """
     hub, repository = call.hub, target_repository(call)
     async with bodies.spool_upload(call) as spooled:
@@ -162,7 +164,15 @@ async def import_release(
             named = "user" in call.query
             publisher = _publisher(call, repository, candidate.name) if named else NOBODY
             with hub.store.view() as view:
-                imports.check_release(view, publisher, repository, candidate, clash, call.now)
+                imports.check_release(
+                    view,
+                    publisher,
+                    repository,
+                    candidate,
+                    clash,
+                    call.now,
+                    allows_public=allow_public,
+                )
             return value | {"state": "would be imported"}
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
@@ -175,6 +185,7 @@ async def import_release(
             hub.admission_settings,
             call.now,
             import_origin(call),
+            allows_public=allow_public,
         )
     return value | {"state": "imported"}
 

@@ -16,7 +16,7 @@ routes = Routes(operator_pipeline)
 
 QUOTA = """{repository: str, bytes: int|null, used_bytes: int, packages: int|null,
     used_packages: int, updated_at: time}"""
-PUBLIC_PACKAGES = "{allowed: bool, is_default: bool, has_packages: bool}"
+PUBLIC_PACKAGES = "{names: [str], allowed: bool, is_default: bool, has_packages: bool}"
 
 
 def _shown(quota: Quota) -> dict[str, object]:
@@ -65,6 +65,7 @@ async def show_public_packages(hub: Hub) -> object:
         return {
             "allowed": public_packages.is_allowed(view),
             "is_default": public_packages.choice(view) is None,
+            "names": public_packages.list_names(view),
             "has_packages": next(view.scan(Package, PUBLIC), None) is not None,
         }
 
@@ -76,3 +77,14 @@ async def choose_public_packages(call: Call, *, allowed: bool) -> object:
     choice = ALLOW if allowed else REFUSE
     await call.hub.store.transact(public_packages.put, operator_origin(call), choice, call.now)
     return {"allowed": allowed}
+
+
+@routes.put("/public-packages/{name}", allow=WRITE)
+@Spec(returns="{name: str, allowed: bool}")
+async def choose_public_name(call: Call, *, allowed: bool) -> object:
+    """Allow one new public package, or remove that exception. Returns whether it is now accepted."""
+    name = call.path["name"]
+    change = public_packages.allow_name if allowed else public_packages.refuse_name
+    await call.hub.store.transact(change, operator_origin(call), name, call.now)
+    with call.hub.store.view() as view:
+        return {"name": name, "allowed": allowed or public_packages.is_allowed(view)}

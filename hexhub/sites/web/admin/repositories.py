@@ -58,6 +58,7 @@ async def _listing(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
     with call.hub.store.view() as view:
         names = [PUBLIC, *(each.name for each in view.scan(Organization))]
         accepts_public_packages = public_packages.is_allowed(view)
+        public_names = public_packages.list_names(view)
         rows = [
             {
                 "name": name,
@@ -81,6 +82,7 @@ async def _listing(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
         stored=quotas.stored_fields(call, edited or "-"),
         public=PUBLIC,
         accepts_public_packages=accepts_public_packages,
+        public_names=public_names,
         errors=errors,
     )
 

@@ -65,6 +65,7 @@ UNREPORTED = {
         s.ProjectLock,
         s.ProjectRelease,
     ),
+    "single allowed public names": ("public_names",),
     "short URLs": (s.ShortUrl,),
     "logs and statistics": (
         s.AuditRecord,

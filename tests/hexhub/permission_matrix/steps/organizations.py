@@ -11,6 +11,8 @@ async def change_settings(probe):
     for number, path in enumerate(("/orgs", "/admin/organizations", "/api/admin/orgs")):
         await probe.post(path, {"name": f"team{number}", "admin": "boss"})
     await probe.post(API, {"seats": 100})
+    for allowed in (True, False):
+        await probe.put("/api/admin/public-packages/oak", {"allowed": allowed})
     await probe.put("/api/admin/public-packages", {"allowed": False})
     await probe.post("/admin/repositories/public-packages", {"choice": "allow"})
     await probe.put("/api/admin/quotas/acme", {"packages": 100})
