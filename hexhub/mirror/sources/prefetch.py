@@ -35,6 +35,10 @@ class PluginResult(FileResult):
 
     plugin: str = ""
 
+    def as_json(self) -> dict[str, str]:
+        """Return the fields of the admin API."""
+        return {**FileResult.as_json(self), "plugin": self.plugin}
+
 
 async def _result(label: str, fetch: Callable[[], Awaitable[bool]]) -> FileResult:
     """`fetch` returns whether the content was already cached. `pending` asks the caller to repeat."""
