@@ -73,6 +73,7 @@ from hexhub.node.wiring.components import (
     create_image_proxy,
     open_issuers,
     open_member_storage,
+    open_pack_cache,
     open_provider,
 )
 from hexhub.node.wiring.local_settings import LocalSettings
@@ -391,7 +392,7 @@ async def _open_files(stack: AsyncExitStack, config: Config, node: Node, clock: 
     unpacking = ThreadPoolExecutor(UNPACKING_THREADS, "unpacking")
     stack.callback(unpacking.shutdown)
     small_blobs = SmallBlobs()
-    unpacked = PackCache(storage, small_blobs, config.data_dir / "unpacked", unpacking)
+    unpacked = open_pack_cache(config, storage, small_blobs, spool, unpacking)
     stack.callback(unpacked.close)
     return _Files(storage, spool, small_blobs, unpacking, unpacked)
 
