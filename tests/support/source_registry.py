@@ -12,6 +12,7 @@ from urllib.parse import unquote
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.packages import tarball
 from hexhub.formats.repository import envelope, registry, registry_values as wire
+from scripts.signing_chain import HEADER, purpose_of
 from tests.hexhub.hubs import SIGNING_KEY
 
 KEY = signing_key.load_private_key(SIGNING_KEY.read_bytes())
@@ -19,10 +20,13 @@ PEM, FINGERPRINT = signing_key.public_key_pem(KEY), signing_key.fingerprint(KEY.
 
 
 class Registry:
-    """Add releases, then call `build`. `files` has the content by path."""
+    """Add releases, then call `build`. `files` has the content by path.
 
-    def __init__(self, name, prefix="", key=KEY):
-        self.name, self.prefix, self.key = name, prefix, key
+    With a `chain`, the files also have its signature, and responses have its header.
+    """
+
+    def __init__(self, name, prefix="", key=KEY, chain=None):
+        self.name, self.prefix, self.key, self.chain = name, prefix, key, chain
         self.fingerprint = signing_key.fingerprint(key)
         self.releases, self.files = {}, {"/public_key": signing_key.public_key_pem(key)}
         self.refusal = 401
@@ -82,7 +86,11 @@ class Registry:
             self.files[f"/api{self.prefix}/packages/{name}"] = json.dumps(listed[-1]).encode()
         self.files[f"/api{self.prefix}/packages"] = json.dumps(listed).encode()
         for path, payload in payloads.items():
-            self.files[f"{self.prefix}/{path}"] = envelope.seal(payload, self.key)
+            self.files[f"{self.prefix}/{path}"] = (
+                self.chain.seal(path, payload, envelope.sign(payload, self.key))
+                if self.chain
+                else envelope.seal(payload, self.key)
+            )
         return self
 
     def write(self, folder):
@@ -108,10 +116,15 @@ class Registry:
                     return 429, {"X-RateLimit-Reset": self._blocked_until}, b"{}"
         if self.secret not in (None, authorization) and path != "/public_key":
             return self.refusal, {}, b""
+        if self.chain and (key_list := self.chain.key_list(path)):
+            return 200, {}, key_list
         if path in self.statuses or path not in self.files:
             return self.statuses.get(path, 404), {}, b""
         if path.endswith("/owners"):  # like a proxy that ignores Accept-Encoding
             return 200, {"Content-Encoding": "gzip"}, gzip.compress(self.files[path])
+        if self.chain and purpose_of(path.removeprefix(self.prefix)):
+            payload = envelope.read_unverified(self.files[path], size_max=1 << 26)
+            return 200, {HEADER: self.chain.header(payload)}, self.files[path]
         return 200, {}, self.files[path]
 
     @contextmanager

@@ -14,7 +14,6 @@ from tests.ports import free_ports
 from tests.support import hex_upstream
 from tests.support.locks import mix_lock
 from tests.support.polling import eventually
-from tests.support.source_registry import KEY
 
 NO_ROOTS = {"hexhub_upstream_root_keys_file": None}
 """For an upstream that has only the RSA key of the mocks, such as another hub."""
@@ -120,12 +119,12 @@ async def add_rules(node, *lines, repository="hexpm"):
 
 
 async def releases(user, path):
-    """Return the releases in a registry entry by version. Hubs and mocks share one key."""
+    """Return the releases in a registry entry by version."""
     response = await user.get(path)
     if response.status != 200:
         assert response.status in (403, 404), response.body
         return {}
-    package = wire.decode_package(wire.unseal(response.body, KEY.public_key(), size_max=1 << 20))
+    package = wire.decode_package(hex_upstream.payload_of(response.body))
     return {each.version: each for each in package.releases}
 
 

@@ -1,5 +1,6 @@
 """Two mirrors in one node, whose upstreams have a package of the same name, share no state."""
 
+import dataclasses
 import hashlib
 import tarfile
 from dataclasses import dataclass
@@ -180,10 +181,11 @@ async def test_removal_affects_only_its_upstream(both):
 
 async def test_file_signed_for_the_other_repository_is_rejected(both):
     body = await both.public.verified.read(both.public.index.get("packages/pine"))
-    file = Fetched.small(body, None)
-    assert isinstance(both.public.verified.admit_package(file, "pine")[0], wire.RegistryPackage)
+    verified = await both.public.trust.admit("packages/pine", lambda: body, len(body), None)
+    file = dataclasses.replace(Fetched.small(body, None), verified=verified)
+    assert isinstance(await both.public.verified.decode_fetched(file, "pine"), wire.RegistryPackage)
     with pytest.raises(BadUpstreamResponse, match="repository is 'hexpm', not 'acme'"):
-        both.vendor.verified.admit_package(file, "pine")
+        await both.vendor.verified.decode_fetched(file, "pine")
 
 
 async def test_tasks_and_peer_services_have_distinct_names(both):

@@ -466,7 +466,9 @@ REPOSITORY = (
     | _below("/repos/{repository}", _repository(fetches_package, "sec", lists=fetches))
     | _below("/upstreams/{repository}", _of_vendor(_repository(fetches, "sec")))
     | {
-        f"GET /{base}/{{repository}}/keys/{name}": expect(fetches, path={"repository": "vendor"})
+        f"GET /{base}/{{repository}}/keys/{name}": expect(
+            fetches, found=False, path={"repository": "vendor"}
+        )
         for base in ("repos", "upstreams")
         for name in ("intermediate", "signing")
     }

@@ -13,9 +13,9 @@ import pytest
 import pytest_asyncio
 
 from hexhub.domain.accounts.anonymous_access import BY_SETTING
-from hexhub.formats.repository.resource_path import KEY_LISTS
 from hexhub.sites.mcp.tools import TOOLS
 from hexhub.sites.web.packages.package_tabs import TABS
+from scripts.signing_chain import SigningChain, root_settings
 from tests.hexhub.packages import docs, package
 from tests.hexhub.permission_matrix import hidden_content
 from tests.hexhub.permission_matrix.callers import PASSWORD, Caller
@@ -120,6 +120,11 @@ NEED_PREPARATION = {
     *("/repo/installs/{file*}", "/repo/builds/{file*}", "/sources/{location*}"),
     "/sources/-/nifs/{name}/{version}/{file}",
     "/sources/-/platforms/{platform}/tools/{tool}/{version}",
+    *(
+        f"/{base}/{{repository}}/keys/{name}"
+        for base in ("repos", "upstreams")
+        for name in ("intermediate", "signing")
+    ),
     # Steps of a sign-in, redirects and the 404 page
     *("/login/confirm/link", "/oauth/authorize", "/oauth/device/authorize", "/l/{code}"),
     *("/dev/dashboard", "/dev/dashboard/{rest*}", "/{path*}"),
@@ -146,13 +151,12 @@ async def world(tmp_path_factory):
 
 @asynccontextmanager
 async def planted(folder, **settings):
-    upstream, vendor = Registry("hexpm"), Registry("vendor")
+    upstream, vendor = Registry("hexpm", chain=SigningChain()), Registry("vendor")
     upstream.add(package("plug"), docs=docs())
     add_elixir(upstream, "1.18.4")
     for name in ("paid", "sec"):
         vendor.add(package(name, VERSION, "zzmembervendor"), docs=docs("zzmembervendor"))
-    for path in KEY_LISTS:
-        upstream.files[f"/{path}"], vendor.files[f"/{path}"] = b"public keys", b"zzmembervendor"
+    settings |= root_settings(folder)
     (folder / "upstream.pem").write_bytes(PEM)
     with upstream.build().serve() as url, vendor.build().serve() as vendor_url:
         settings |= {f"upstream{part}_url": url for part in ("", "_repo", "_api", "_builds")}

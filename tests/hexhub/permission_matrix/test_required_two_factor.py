@@ -36,8 +36,8 @@ EXEMPT = {
     "the caller is not a user": """POST /api/trusted-publishing/token,
         DELETE /api/trusted-publishing/token, POST /scim/v2/{path*}, PUT /scim/v2/{path*},
         PATCH /scim/v2/{path*}, DELETE /scim/v2/{path*}""",
-    "test mode": """POST /api/repo, POST /api/oauth_client, POST /api/oauth_token,
-        POST /api/oauth_device_authorize""",
+    "test mode": """POST /api/user, POST /api/key, POST /api/repo, POST /api/oauth_client,
+        POST /api/oauth_token, POST /api/oauth_device_authorize""",
 }
 EXEMPT_ROUTES = {route.strip() for routes in EXEMPT.values() for route in routes.split(",")} | {
     route.replace(" ", " /api/admin")

@@ -18,7 +18,6 @@ from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
-from hexhub.mirror.client.response_body import Fetched
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.registry.upstream_staff import Staff
 from tests.hexhub.mirrors import Pair
@@ -186,7 +185,7 @@ async def test_entries_that_an_upstream_hub_filters_are_followed(
 
     async def versions_after_serving(*versions: str) -> tuple[str, ...]:
         body = (await pair.upstream.nobody.get("/packages/pine")).body
-        whole, _ = mirror.verified.admit_package(Fetched.small(body, None), "pine")
+        whole = wire.decode_package(wire.unseal(body, key.public_key(), size_max=1 << 20))
         left = replace(whole, releases=tuple(r for r in whole.releases if r.version in versions))
         pair.between.replayed["/packages/pine"] = wire.seal(wire.encode_package(left), key)
         pair.hub.clock.ahead += timedelta(minutes=5)

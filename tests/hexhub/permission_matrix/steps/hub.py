@@ -115,6 +115,11 @@ async def change_mirror(probe):
     await complete.fill()
     await complete.update_coverage()
     await probe.get(f"{ADMIN}/mirror/transfer/files")
+    key_lists = await probe.json("GET", f"{ADMIN}/mirror/key-lists")
+    await probe.post(f"{ADMIN}/mirror/key-lists", key_lists)
+    for base in ("repos", "upstreams"):
+        for name in ("intermediate", "signing"):
+            await probe.get(f"/{base}/vendor/keys/{name}", status=404)  # a vendor has no chain
     for action, body in {
         "elixir-docs": None,
         "fetch": {"name": "plug", "version": "1.0.0"},
