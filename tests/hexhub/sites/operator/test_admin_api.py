@@ -82,6 +82,8 @@ async def send(caller, route, **changed):
         values["kind"] = "github"
     if route.pattern.endswith("/only"):
         values["only"] = True
+    if route.pattern == "/public-packages/{name}":
+        values["allowed"] = True
     if spec.body.get("admin") is bool:
         del values["admin"]
     if route.pattern == "/import/release":
