@@ -47,6 +47,7 @@ from hexhub.runtime.local.mounts import network_file_system
 from hexhub.runtime.task_runner import Task, TaskRunner
 from hexhub.runtime.telemetry import logs
 from hexhub.sites import operator as operator_site
+from hexhub.storage.disk import data_directory
 
 DRAIN_S = 30.0
 """Upper bound for a whole shutdown. Supervisors are configured to wait slightly longer."""
@@ -97,6 +98,7 @@ async def serve(
             share = config.otel_share / 100
             stack.callback(otel.start(config.otel_endpoint, node=config.node_name, share=share))
         make_data_dir(config)
+        data_directory.free_at_startup(config.data_dir, config.storage_path)
         if kind := network_file_system(config.data_dir):
             log.warning(
                 "a network file system can corrupt the database: move DATA_DIR to a local disk",

@@ -20,6 +20,7 @@ from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.disk_errors import translate_write_error
+from hexhub.storage.disk.disk_reserve import DiskReserve, Purpose
 from hexhub.storage.disk.local import CHUNK
 from hexhub.storage.disk.write_check import WriteCheck
 
@@ -45,6 +46,8 @@ class Spool:
         folder.mkdir(parents=True)
         self._folder = folder
         self.write_check = WriteCheck(folder)
+        self.reserve = DiskReserve()
+        """In a node, the reserve of the data directory, which all of its writers share."""
         self._taken = 0
         self._taken_from: Counter[str] = Counter()
         self._names = itertools.count()
@@ -70,12 +73,13 @@ class Spool:
         *,
         in_memory: bool = False,
         sender: str | None = None,
+        is_claimed: bool = False,
     ) -> AsyncIterator[Spooled]:
         """Write a body to a file that is deleted after the block unless it was moved.
 
         With `in_memory`, a small body is not written before it is stored. Raises TooLarge
         above `size_max` bytes, StorageFull without room, Unavailable when there are too many
-        uploads, in all or from this sender.
+        uploads, in all or from this sender. With `is_claimed`, the caller has claimed the space.
         """
         if self._taken >= UPLOADS_MAX:
             raise Unavailable("too many uploads in progress")
@@ -97,7 +101,9 @@ class Spool:
             path = self._folder / f"{next(self._names):x}"
             descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
             with os.fdopen(descriptor, "wb", buffering=0) as file:
-                size, checksum = await _write(_prepend(bytes(first), chunks), file, size_max)
+                reserve = DiskReserve() if is_claimed else self.reserve
+                chunks = _prepend(bytes(first), chunks)
+                size, checksum = await _write(chunks, file, size_max, reserve)
             yield Spooled(path, size, checksum)
         except OSError as error:
             self.write_check.is_in_doubt = True
@@ -155,7 +161,10 @@ async def _prepend(first: bytes, chunks: AsyncIterator[bytes]) -> AsyncIterator[
 
 
 async def _write(
-    chunks: AsyncIterator[bytes], file: io.RawIOBase | io.FileIO, size_max: int
+    chunks: AsyncIterator[bytes],
+    file: io.RawIOBase | io.FileIO,
+    size_max: int,
+    reserve: DiskReserve,
 ) -> tuple[int, bytes]:
     """Write all chunks off the event loop, a megabyte at a time. Returns their size and SHA-256."""
     digest, size, waiting = hashlib.sha256(), 0, bytearray()
@@ -172,8 +181,10 @@ async def _write(
             raise TooLarge
         waiting += chunk
         if len(waiting) >= FLUSH_AT:
-            await _run_to_completion(flush, waiting)
+            async with reserve.claim(len(waiting), Purpose.PUBLISH):
+                await _run_to_completion(flush, waiting)
             waiting = bytearray()
+    # The reserve covers the last piece, so that probes and small downloads work on a full volume.
     await _run_to_completion(flush, waiting)
     return size, digest.digest()
 

@@ -55,6 +55,10 @@ def stats(options: Options, as_json: bool) -> None:
 def show_stats(value: dict[str, Any], as_json: bool) -> None:
     """Print the result of `storage stats`."""
     lines = [f"{label}: {value[name]}" for name, label in STATS_LABELS.items() if name in value]
+    if entries := value.get("data_directory"):  # a member of 0.12 omits it
+        lines.append(f"data directory bytes: {sum(entries.values())}")
+        largest_first = sorted(entries.items(), key=lambda each: -each[1])
+        lines += [f"  {name}: {size}" for name, size in largest_first if size]
     show(value, as_json, "\n".join(lines))
 
 

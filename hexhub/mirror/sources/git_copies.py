@@ -6,19 +6,22 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import shutil
 import tempfile
-from collections import defaultdict
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from cluster.files import used_bytes
 from hexhub.clock import Clock
-from hexhub.errors import NotFound, StorageFull
+from hexhub.errors import NotFound
 from hexhub.mirror.sources import git_program
 from hexhub.schema import SourceRepository
 from hexhub.storage import open_referenced
+from hexhub.storage.disk.disk_reserve import DiskReserve, Disposable, Purpose
 from hexhub.storage.disk.local import readable_size
 
 if TYPE_CHECKING:
@@ -26,20 +29,22 @@ if TYPE_CHECKING:
     from hexhub.storage import Storage
 
 UNUSED_FOR_S = 7 * 24 * 3600
+IN_USE_S = 60
+"""How long a copy is not evicted after a request has opened it."""
 STAGING = "staging"
 
 
 class LocalCopies:
-    """`disk_reserve` is the free space that the Raft log needs on the same disk."""
-
     def __init__(
-        self, folder: Path, store: Store, storage: Storage, disk_reserve: int, clock: Clock
+        self, folder: Path, store: Store, storage: Storage, reserve: DiskReserve, clock: Clock
     ) -> None:
         self._clock = clock
         self._folder = folder.absolute()
         self._store = store
         self._storage = storage
-        self._disk_reserve = disk_reserve
+        self.reserve = reserve
+        reserve.register(Disposable(self._evict, Purpose.COPY))
+        self._pins = Counter[str]()
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         self._built: dict[str, tuple[object, ...]] = {}
         self._used_at = defaultdict[str, float](clock.monotonic)
@@ -69,9 +74,19 @@ class LocalCopies:
             ):
                 readable_size(file)
 
-    def free_space(self) -> int:
+    async def free_space(self) -> float:
         """Return the bytes that copies may still use."""
-        return max(0, shutil.disk_usage(self._folder.parent).free - self._disk_reserve)
+        await self.reserve.measure()
+        return max(0, self.reserve.room(Purpose.COPY))
+
+    @contextmanager
+    def pinned(self, id: str) -> Iterator[None]:
+        """Prevent the eviction of a copy, for work that may take longer than IN_USE_S."""
+        self._pins[id] += 1
+        try:
+            yield
+        finally:
+            self._pins -= Counter([id])
 
     @asynccontextmanager
     async def staging(self) -> AsyncIterator[Path]:
@@ -117,9 +132,7 @@ class LocalCopies:
             await asyncio.to_thread(_move_pack, indexed, folder, checksum)
             return
         blob = await open_referenced(self._storage, checksum)
-        if blob.size > self.free_space():
-            raise StorageFull("this node has no room for a copy of the repository")
-        async with self.staging() as staging:
+        async with self.reserve.claim(blob.size, Purpose.COPY), self.staging() as staging:
             pack = staging / "copy.pack"
             with await asyncio.to_thread(pack.open, "wb") as file:
                 async for chunk in blob.chunks(0, blob.size):
@@ -133,13 +146,30 @@ class LocalCopies:
             id = folder.name
             idle_s = self._clock.monotonic() - self._used_at[id]
             # A repository may have been added since `stored` was read.
-            if id != STAGING and idle_s > (UNUSED_FOR_S if id in stored else 60):
-                async with self._locks[id]:
-                    self._built.pop(id, None)
-                    await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
+            if id != STAGING and idle_s > (UNUSED_FOR_S if id in stored else IN_USE_S):
+                await self._delete(id)
                 del self._used_at[id]
                 if id not in stored:
                     del self._locks[id]
+
+    async def _evict(self, size: int) -> None:
+        """Delete this many bytes of the least recently used copies that nothing is using."""
+        ids = await asyncio.to_thread(lambda: {each.name for each in self._folder.glob("*")})
+        for id in sorted(ids - {STAGING}, key=self._idle_s, reverse=True):
+            used = await asyncio.to_thread(used_bytes, self._folder / id)
+            # A build that holds the lock may be waiting for this eviction.
+            if self._idle_s(id) > IN_USE_S and not self._pins[id] and not self._locks[id].locked():
+                await self._delete(id)
+                if (size := size - used) <= 0:
+                    return
+
+    def _idle_s(self, id: str) -> float:
+        return self._clock.monotonic() - self._used_at.get(id, -math.inf)
+
+    async def _delete(self, id: str) -> None:
+        async with self._locks[id]:
+            self._built.pop(id, None)
+            await asyncio.to_thread(shutil.rmtree, self._folder / id, ignore_errors=True)
 
 
 def _content(row: SourceRepository) -> tuple[object, ...]:

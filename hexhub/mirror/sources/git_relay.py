@@ -15,6 +15,7 @@ from aiohttp import web
 from hexhub.errors import BadUpstreamResponse, HubError
 from hexhub.mirror.sources.git_program import PIECE, GitFailed
 from hexhub.mirror.sources.origin import SIZE_MAX, Origins
+from hexhub.storage.disk.disk_reserve import DiskReserve, Purpose
 
 LIST_REFS = "/info/refs?service=git-upload-pack"
 FETCH = "/git-upload-pack"
@@ -28,7 +29,8 @@ class OverLimit(BadUpstreamResponse):
 
 
 class _Relay:
-    def __init__(self, origins: Origins, url: str, size_max: int) -> None:
+    def __init__(self, origins: Origins, url: str, size_max: int, reserve: DiskReserve) -> None:
+        self._reserve = reserve
         self._origins = origins
         self._url = url
         self._size_max = size_max
@@ -55,6 +57,8 @@ class _Relay:
         body = await request.content.read() if path == FETCH else None
         async with aclosing(self.send(request.headers, body)) as chunks:
             async for chunk in chunks:
+                if body is not None and not is_listing(body):  # git writes the packfile to disk
+                    await self._reserve.admit(len(chunk), Purpose.COPY)
                 if not to.prepared:
                     kind = "advertisement" if body is None else "result"
                     to.content_type = f"application/x-git-upload-pack-{kind}"
@@ -92,7 +96,7 @@ async def forward(
     origins: Origins, url: str, headers: Mapping[str, str], body: bytes
 ) -> AsyncGenerator[bytes, None]:
     """Yield an origin's response to a client's fetch. Raises the errors of `Origins`."""
-    origin = _Relay(origins, url, SIZE_MAX)
+    origin = _Relay(origins, url, SIZE_MAX, DiskReserve())
     async for _ in origin.send({"Git-Protocol": "version=2"}, None):
         pass  # finds the current URL of a renamed repository
     async with aclosing(origin.send(headers, body)) as chunks:
@@ -101,10 +105,12 @@ async def forward(
 
 
 @asynccontextmanager
-async def relay(origins: Origins, url: str, size_max: int) -> AsyncIterator[str]:
+async def relay(
+    origins: Origins, url: str, size_max: int, reserve: DiskReserve
+) -> AsyncIterator[str]:
     """Yield a loopback URL for a repository. A failure of git is raised as the origin's error."""
     origins.require_online()
-    handler = _Relay(origins, url, size_max)
+    handler = _Relay(origins, url, size_max, reserve)
     server = web.Server(handler.handle, handler_cancellation=True, auto_decompress=False)
     runner = web.ServerRunner(server, shutdown_timeout=0.1)
     await runner.setup()

@@ -14,7 +14,7 @@ import asyncio
 import re
 import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
@@ -37,6 +37,7 @@ from hexhub.mirror.sources.origin import SIZE_MAX, TIME_MAX_S, Origins, slots_pe
 from hexhub.schema import SourceRepository
 from hexhub.storage import open_referenced
 from hexhub.storage.backends import require_room_to_cache
+from hexhub.storage.disk.disk_reserve import Purpose
 from hexhub.storage.spool import file_chunks, one_chunk
 
 if TYPE_CHECKING:
@@ -154,7 +155,8 @@ class SourceRepositories:
     async def _refresh(self, url: OutboundUrl, commit: str | None) -> SourceRepository:
         with self._store.view() as view:
             url = sources.require_allowed(view, url)
-        before, room = self.cached(url), self.copies.free_space() // 3  # staging, spool, storage
+        room = int(min(await self.copies.free_space() / 3, SIZE_MAX))  # staging, spool, storage
+        before = self.cached(url)
         if before is None:
             try:
                 return await self._fetch(url, commit, min(room, HISTORY_MAX), shallow=False)
@@ -163,7 +165,7 @@ class SourceRepositories:
                     raise
         shallow = before is None or before.shallow is not None
         try:
-            return await self._fetch(url, commit, min(room, SIZE_MAX), shallow=shallow)
+            return await self._fetch(url, commit, room, shallow=shallow)
         except NotFound:
             if before is not None and before.inaccessible_since is None and commit is None:
                 await self._store.transact(sources.record_access, before.location, self._now())
@@ -174,7 +176,8 @@ class SourceRepositories:
     ) -> SourceRepository:
         before, location = self.cached(url), url.without_git().location
         address = _address(before, url) if before else url.url
-        async with asyncio.timeout(TIME_MAX_S), relay(self._origins, address, size_max) as remote:
+        relaying = relay(self._origins, address, size_max, self.copies.reserve)
+        async with asyncio.timeout(TIME_MAX_S), relaying as remote:
             async with self._listings[url.authority], self.copies.staging() as staging:
                 listing = await git_fetch.list_refs(staging, remote)
             if before is not None and before.inaccessible_since is not None:
@@ -196,6 +199,9 @@ class SourceRepositories:
     async def import_bundle(self, snapshot: Snapshot, bundle: Path) -> SourceRepository:
         """Add the commits of an exported repository. The later state determines the refs."""
         fetch = partial(git_fetch.fetch_bundle, bundle=bundle, shallow=snapshot.shallow)
+        await self.copies.reserve.admit(
+            (await asyncio.to_thread(bundle.stat)).st_size, Purpose.COPY
+        )
         return await self._update(snapshot, fetch)
 
     async def _update(
@@ -212,7 +218,8 @@ class SourceRepositories:
                     f"replace it: hexhub mirror source evict {before.url}"
                 )
             async with self._slots[snapshot.url.authority], self.copies.staging() as staging:
-                row, indexed = await self._stage(staging, before, snapshot, fetch)
+                with self.copies.pinned(before.id) if before else nullcontext():
+                    row, indexed = await self._stage(staging, before, snapshot, fetch)
                 if row == before or await self._store.transact(
                     sources.record_repository, before, row
                 ):
@@ -254,7 +261,8 @@ class SourceRepositories:
         refs = await git_refs.combine(staging, newer, older)
         packs, size = (before.packs, before.size) if before else ((), 0)
         if len(packs) >= PACKS_MAX:
-            await git_program.run(staging, "repack", "-a", "-d", "-q", "-n")
+            async with self.copies.reserve.claim(size, Purpose.COPY):
+                await git_program.run(staging, "repack", "-a", "-d", "-q", "-n")
             packs, size = (), 0
         indexed = {}
         for pack in await asyncio.to_thread(lambda: list(staging.glob("objects/pack/*.pack"))):

@@ -58,7 +58,7 @@ class Sources:
         self._settings = settings
         self.origins = Origins(store, settings, marker, clock)
         self.files = SourceFiles(store, storage, spool, self.origins, clock.now)
-        copies = LocalCopies(folder, store, storage, node.settings.disk_reserve, clock)
+        copies = LocalCopies(folder, store, storage, spool.reserve, clock)
         self.repositories = SourceRepositories(
             store, storage, spool, self.origins, copies, settings, clock.now
         )

@@ -57,6 +57,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         resources=partial(_invalidating_responses, hub),
     )
     yield Task("storage_probe", partial(_probe, hub, retries), PROBE_INTERVAL_S)
+    yield Task("disk_eviction", partial(_evict, hub), PROBE_INTERVAL_S)
     yield DownloadCheck(hub).task()
     fill = FillObjects(
         hub.node,
@@ -100,6 +101,11 @@ def _may_discard_fill(hub: Hub) -> bool:
         return False  # the objects may be in another storage
     # All members lack an object that no disk has, but only one may have verified a bucket.
     return mirror.coordinator.is_refresher() or layers_of(hub.storage).bucket is not None
+
+
+async def _evict(hub: Hub) -> None:
+    await hub.files.spool.reserve.evict_if_full()
+    await hub.files.unpacked.trim()
 
 
 async def _probe(hub: Hub, retries: dict[str, asyncio.Event]) -> None:

@@ -177,7 +177,7 @@ def _bucket(config: Config, name: str, prefix: str) -> Bucket:
 async def open_member_storage(config: Config, node: Node, spool: Spool, clock: Clock) -> Storage:
     """Open the storage of a running node, with peer replication and the replica cache."""
     cache_folder = config.data_dir / replica_cache.DIRECTORY
-    reserve = disk_reserve(config, node, clock)
+    reserve = spool.reserve = DiskReserve(config.data_dir, node.settings.disk_reserve, clock)
     storage: Storage
     if config.storage_type != "local" and node.replica:
         bucket = await open_bucket(config, clock)
@@ -207,7 +207,7 @@ def open_pack_cache(
     config: Config, storage: Storage, small: SmallBlobs, spool: Spool, threads: ThreadPoolExecutor
 ) -> PackCache:
     """Open the cache of unpacked archives, which shares the spool's volume."""
-    return PackCache(storage, small, config.data_dir / "unpacked", threads)
+    return PackCache(storage, small, config.data_dir / "unpacked", threads, spool.reserve)
 
 
 def _cluster_uses_disks(node: Node) -> bool:
@@ -237,11 +237,6 @@ def member_disk(
         hosted=HostedObjects(node.store).read,
         clock=clock,
     )
-
-
-def disk_reserve(config: Config, node: Node, clock: Clock) -> DiskReserve:
-    """Create the reserve of the data directory's volume, which provides those of other volumes."""
-    return DiskReserve(config.data_dir, node.settings.disk_reserve, clock)
 
 
 async def _open_replica_cache(folder: Path, clock: Clock) -> ReplicaCache:

@@ -77,10 +77,7 @@ async def _open_second_disk(
     # The cache of hybrid storage owns the journals.
     journals = config.data_dir / components.JOURNALS if config.storage_type == "s3" else None
     local = await asyncio.to_thread(LocalStorage, config.storage_path, journals=journals)
-    hybrid = layers_of(primary).bucket_cache
-    local.share_reserve(
-        hybrid.local.reserve if hybrid else components.disk_reserve(config, node, clock)
-    )
+    local.share_reserve(spool.reserve)
     cache = await asyncio.to_thread(ReplicaCache, config.data_dir / SECOND_CACHE, clock)
     return components.member_disk(
         replace(config, replica_objects="cache"), node, spool, local, cache, clock

@@ -24,7 +24,7 @@ from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.errors import NotFound
+from hexhub.errors import NotFound, StorageFull
 from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import (
     PUBLIC,
@@ -39,8 +39,16 @@ from hexhub.schema import (
 from hexhub.services.search import sources
 from hexhub.services.search.fetch_queue import FetchQueue
 from hexhub.services.search.fulltext import entries
-from hexhub.services.search.fulltext.index import Index, IndexedPackage, Results
+from hexhub.services.search.fulltext.index import (
+    Index,
+    IndexedPackage,
+    Results,
+    delete_files,
+    disk_size,
+    estimate_size,
+)
 from hexhub.storage.caches.replica_cache import bulk_reads
+from hexhub.storage.disk.disk_reserve import Disposable, Purpose
 from hexhub.storage.unpacked import PackCache
 
 if TYPE_CHECKING:
@@ -54,6 +62,8 @@ BATCH_MAX = 200
 LIMIT_MAX = 50
 KEPT_ITEMS_MAX = 1_000_000
 """Index size at which upstream documentation is no longer added."""
+EVICTED_SIZE_MIN = 1 << 20
+"""Deleting a smaller index would not help a full volume."""
 WAITING_MAX = 8
 """Limit on queued searches. Further searches return an empty, incomplete result."""
 
@@ -84,6 +94,8 @@ class DocsSearch:
         self._releases = releases
         self._upstream = upstream
         self._unpacked = unpacked
+        self._reserve = unpacked.reserve
+        self._reserve.register(Disposable(self._evict, Purpose.PUBLISH))
         self._path = path
         self._thread = ThreadPoolExecutor(1, "search")
         self._index: Index | None = None
@@ -222,11 +234,40 @@ class DocsSearch:
             _, at = await table_scans.read_in_thread(self._store, View.revision, Removed)
             if self._stale:  # a removal that `at` includes may not be applied to the index yet
                 self._has_removals = True
-            elif at:
-                await self._run(lambda index: index.erase_deleted(at))
+            elif at and not await self._run(lambda index: index.is_erased(at)):
+                await self._rewrite(at)
         except BaseException:
             self._has_removals = True
             raise
+
+    async def _rewrite(self, removals: int) -> None:
+        """A rewrite needs two copies. Without room for them, deleting the index erases the text."""
+        size = await asyncio.to_thread(disk_size, self._path)
+        async with contextlib.AsyncExitStack() as stack:
+            try:
+                await stack.enter_async_context(self._reserve.claim(2 * size, Purpose.COPY))
+            except StorageFull:
+                await self._delete()
+            await self._run(lambda index: index.erase_deleted(removals))
+
+    async def _evict(self, size: int) -> None:
+        if await asyncio.to_thread(disk_size, self._path) >= EVICTED_SIZE_MIN:
+            await self._delete()
+
+    async def _delete(self) -> None:
+        """Delete the index, which is rebuilt as far as the free space allows."""
+
+        def delete() -> None:
+            self._close_index()
+            delete_files(self._path)
+
+        try:
+            await asyncio.get_running_loop().run_in_executor(self._thread, delete)
+        finally:
+            self._indexed = {}
+            self._all = self._is_building = True
+            self._idle.clear()
+            self._wake.set()
 
     async def _mark_all_stale(self) -> None:
         self._indexed = await self._run(Index.packages)
@@ -252,7 +293,7 @@ class DocsSearch:
             structlog.get_logger().warning("docs not indexed", package=name[1], error=problem)
         if known is not None:
             await self._run(lambda index: index.remove(name))
-            del self._indexed[name]
+            self._indexed.pop(name, None)
 
     async def _newest(self, repository: str, package: str) -> _Source | None:
         """The documentation to index for a package: the one published here, else the newest cached one."""
@@ -277,6 +318,7 @@ class DocsSearch:
         is_optional = not source.ours and name not in self._indexed
         if is_optional and sum(each.size for each in self._indexed.values()) >= KEPT_ITEMS_MAX:
             return "the index is full"
+        await self._reserve.admit(0, Purpose.COPY)  # before the work that a full volume would waste
         try:
             with bulk_reads():
                 pack = await self._unpacked.get("docs", source.checksum)
@@ -285,11 +327,12 @@ class DocsSearch:
         # Not on the index's thread, where searches would wait for it.
         items, is_partial = await asyncio.to_thread(sources.extract_items, pack)
         docs = await asyncio.to_thread(entries.analyze, name[1], items)
-        self._indexed[name] = await self._run(
-            lambda index: index.put(
-                name, source.version, source.checksum.hex(), docs, is_partial=is_partial
+        async with self._reserve.claim(await asyncio.to_thread(estimate_size, docs), Purpose.COPY):
+            self._indexed[name] = await self._run(
+                lambda index: index.put(
+                    name, source.version, source.checksum.hex(), docs, is_partial=is_partial
+                )
             )
-        )
         return None
 
     async def _run(self, work: Callable[[Index], T]) -> T:
@@ -311,3 +354,4 @@ class DocsSearch:
         if self._index is not None:
             with contextlib.suppress(sqlite3.Error):
                 self._index.close()
+            self._index = None

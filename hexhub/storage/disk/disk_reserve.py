@@ -1,7 +1,8 @@
 """Decides which writes may use the remaining space of a volume.
 
 The data directory's volume holds the Raft log, and a node exits if it cannot append to the log. On
-every volume, caching stops first, so that publishing continues.
+every volume, caching stops first, so that publishing continues. Disposable data is evicted before
+a write is refused. `data_directory.py` lists the writers.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import math
 import shutil
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import (
     AbstractAsyncContextManager,
     AbstractContextManager,
@@ -61,6 +62,17 @@ class Purpose(IntEnum):
     CACHE = 3
 
 
+class Disposable(NamedTuple):
+    """Data in the data directory that the node can rebuild."""
+
+    evict: Callable[[int], Awaitable[None]]
+    """Deletes at least this many bytes, if it has them."""
+    evicted_for: Purpose
+    """The last purpose that is worth the cost of rebuilding it."""
+    size: Callable[[], int] = lambda: 0
+    """The bytes that count as free space. Only data that is evicted for every purpose has them."""
+
+
 _cache_purpose = ContextVar("cache_purpose", default=Purpose.CACHE)
 
 
@@ -107,6 +119,13 @@ class DiskReserve:
         self._written = 0
         self._expires_at = 0.0
         self._measuring = SingleFlight[None]()  # a hung volume blocks only one thread
+        self._disposables: list[Disposable] = []
+        self._evicting = asyncio.Lock()
+
+    def register(self, disposable: Disposable) -> None:
+        """Evict this data when a write needs its space."""
+        self._disposables.append(disposable)
+        self._disposables.sort(key=lambda each: each.evicted_for, reverse=True)
 
     def for_folder(self, folder: Path) -> DiskReserve:
         """Return this node's reserve for the volume of an existing directory."""
@@ -141,21 +160,40 @@ class DiskReserve:
         ):
             yield
 
+    async def admit(self, size: int, purpose: Purpose) -> None:
+        """Like `claim`, for one piece of a stream that is written next."""
+        async with self.claim(size, purpose):
+            pass
+
+    def room(self, purpose: Purpose) -> float:
+        """The bytes that a purpose could use after an eviction, as of the last measurement."""
+        if not self._total:
+            return math.inf
+        return self._free - self._writing + self._evictable() - self._needed(0, purpose)
+
+    async def measure(self) -> None:
+        """Measure the free space. Raises OSError."""
+        if self._folder is not None:
+            await self._measuring.run(None, self._measure)
+
+    async def evict_if_full(self) -> None:
+        """Make room for the writers that claim none, such as the Raft log. Raises OSError."""
+        await self.measure()
+        await self._evict(0, Purpose.PUBLISH, 0)
+
     async def is_caching_paused(self) -> bool:
         """Whether even the smallest file would not be cached now. Raises OSError."""
-        self._expires_at = self._data_volume._expires_at = 0.0
-        try:
-            async with self.claim(0, Purpose.CACHE):
-                return False
-        except StorageFull:
-            return True
+        await self.measure()
+        if self._data_volume is not self:
+            await self._data_volume.measure()
+        return min(self.room(Purpose.CACHE), self._data_volume.room(Purpose.COPY)) < 0
 
     async def cache_room(self) -> CacheRoom:
         """Measure the space for mirror files. Raises OSError."""
         is_paused = await self.is_caching_paused()
         if not (is_paused or self._total):
             return UNLIMITED
-        free = 0 if is_paused else self._free - self._writing - self._needed(0, Purpose.CACHE)
+        free = 0 if is_paused else self.room(Purpose.CACHE)
         return CacheRoom(free, min(FILL_HEADROOM_MAX, self._total // 10))
 
     async def space_warning(self, evictable: int = 0) -> str | None:
@@ -163,7 +201,7 @@ class DiskReserve:
         room = await self.cache_room()
         if room.free + evictable > min(NEARLY_FULL_MAX, self._total // 10):
             return None
-        left = byte_counts.size(max(0, self._free - self._size))
+        left = byte_counts.size(max(0, self._free + self._evictable() - self._size))
         return f"{self._folder} has space for only {left} more above its reserve"
 
     @asynccontextmanager
@@ -171,7 +209,9 @@ class DiskReserve:
         if self._folder is not None:
             is_outdated = written or self._clock.monotonic() >= self._expires_at
             if is_outdated or not self._admits(size, purpose, written):
-                await self._measuring.run(None, self._measure)
+                await self.measure()
+            if not self._admits(size, max(purpose, Purpose.COPY), written):
+                await self._evict(size, purpose, written)
         if not self._admits(size, purpose, written):
             raise StorageFull(f"no space left on the server's disk: {self._describe(purpose)}")
         size -= written
@@ -182,6 +222,24 @@ class DiskReserve:
             self._writing -= size
             self._written += size
             self._free -= size
+
+    async def _evict(self, size: int, purpose: Purpose, written: int) -> None:
+        """Evict for a write, and for the headroom that its transaction needs afterward."""
+        async with self._evicting:
+            for each in self._disposables:
+                needed = self._needed(size, max(purpose, Purpose.COPY))
+                if each.evicted_for is Purpose.PUBLISH:
+                    needed -= HEADROOM // 2  # or it would be evicted as soon as it is rebuilt
+                missing = needed - (self._free - self._writing + written)
+                # During a caching pause, every download would otherwise empty the other caches.
+                is_futile = purpose > Purpose.COPY and missing > self._evictable()
+                if self._total and missing > 0 and purpose <= each.evicted_for and not is_futile:
+                    await each.evict(missing)
+                    self._measuring.forget(None)
+                    await self.measure()
+
+    def _evictable(self) -> int:
+        return sum(each.size() for each in self._disposables)
 
     def _admits(self, size: int, purpose: Purpose, written: int) -> bool:
         if not self._total:  # some FUSE mounts report no size

@@ -68,7 +68,7 @@ class LocalCopies:
         self, checksum: bytes, size: int, pieces: AsyncIterator[bytes], destination: LocalStorage
     ) -> None:
         """Store an object from a peer. Raises Malformed unless it matches its checksum."""
-        async with self.spool.take(pieces, size, in_memory=True) as spooled:
+        async with self.spool.take(pieces, size, in_memory=True, is_claimed=True) as spooled:
             if spooled.checksum != checksum:
                 raise Malformed(protocol.MISMATCH)
             await destination.put(spooled)

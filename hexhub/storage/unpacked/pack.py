@@ -8,9 +8,11 @@ from __future__ import annotations
 import gzip
 import hashlib
 import os
+import weakref
 import zlib
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import accumulate
 from pathlib import Path
 from posixpath import dirname, normpath
@@ -25,6 +27,7 @@ TAIL = 8
 _COMPRESSED = "png jpg jpeg gif webp avif ico woff woff2 gz zip epub mp4 webm br zst"
 COMPRESSED_SUFFIXES = frozenset(_COMPRESSED.split())
 LEVEL = 6
+WRITE_SIZE = 1 << 20
 LINKS_MAX = 8
 """Limit on the length of a symbolic link chain."""
 
@@ -66,55 +69,60 @@ class PackedFile(msgspec.Struct, array_like=True, frozen=True):
 class Pack:
     """An open pack. `entries` is sorted by path, and `top` lists the top-level files."""
 
-    def __init__(self, descriptor: int, entries: list[PackedFile]) -> None:
-        self._descriptor = descriptor
-        self.disk_size = os.fstat(descriptor).st_size
+    def __init__(self, pread: Callable[[int, int], bytes], size: int) -> None:
+        self._pread = pread
+        self.size = size
+        entries = _read_index(pread, size)
         self.entries = {entry.path: entry for entry in entries}
         self.top = [entry.path for entry in entries if "/" not in entry.path]
         self._ordered = entries
         self._sizes = [0, *accumulate(entry.size for entry in entries)]
-
-    def __del__(self) -> None:
-        os.close(self._descriptor)
 
     @classmethod
     def open(cls, path: Path) -> Pack:
         """Open a pack. Raises OSError, Malformed."""
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
-            return cls(descriptor, _read_index(descriptor))
+            pack = cls(partial(os.pread, descriptor), os.fstat(descriptor).st_size)
         except BaseException:
             os.close(descriptor)
             raise
+        weakref.finalize(pack, os.close, descriptor)
+        return pack
 
     @classmethod
     def empty(cls) -> Pack:
         """Return a pack without files, for use as the base of a diff."""
-        return cls(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC), [])
+        return cls.build([])
 
     @classmethod
-    def write(cls, path: Path, files: Iterable[File]) -> Pack:
-        """Write a pack atomically. Raises OSError and propagates errors from `files`."""
-        partial = path.with_suffix(f".{os.urandom(6).hex()}.partial")
+    def build(cls, files: Iterable[File]) -> Pack:
+        """Build a pack in memory. Propagates errors from `files`."""
+        data, rows = bytearray(MAGIC), []
+        for name, content, mode, link, raw in files:
+            stored, gzipped = (content, False) if raw else _compress(name, content)
+            digest = hashlib.sha256(content).hexdigest()[:32]
+            rows.append(
+                PackedFile(name, len(data), len(stored), len(content), gzipped, digest, mode, link)
+            )
+            data += stored
+        rows.sort(key=lambda row: row.path)
+        data += msgspec.msgpack.encode(rows) + len(data).to_bytes(TAIL, "big")
+        view = memoryview(data)
+        return cls(lambda size, offset: bytes(view[offset : offset + size]), len(data))
+
+    def save(self, path: Path) -> Pack:
+        """Write the pack atomically, and return it as a file. Raises OSError."""
+        unfinished = path.with_suffix(f".{os.urandom(6).hex()}.partial")
         try:
-            with partial.open("wb") as file:
-                file.write(MAGIC)
-                rows = []
-                start = len(MAGIC)
-                for name, content, mode, link, raw in files:
-                    stored, gzipped = (content, False) if raw else _compress(name, content)
-                    digest = hashlib.sha256(content).hexdigest()[:32]
-                    size = len(content)
-                    rows.append(
-                        PackedFile(name, start, len(stored), size, gzipped, digest, mode, link)
-                    )
-                    start += file.write(stored)
-                rows.sort(key=lambda row: row.path)
-                file.write(msgspec.msgpack.encode(rows) + start.to_bytes(TAIL, "big"))
-            partial.replace(path)
+            with unfinished.open("wb") as file:
+                for start in range(0, self.size, WRITE_SIZE):
+                    file.write(self._pread(WRITE_SIZE, start))
+            pack = self.open(unfinished)  # an eviction may delete `path` immediately
+            unfinished.replace(path)
         finally:
-            partial.unlink(missing_ok=True)
-        return cls.open(path)
+            unfinished.unlink(missing_ok=True)
+        return pack
 
     def find(self, path: str) -> PackedFile | None:
         """The file at a path, following links."""
@@ -142,12 +150,12 @@ class Pack:
 
     def read_raw(self, entry: PackedFile) -> bytes:
         """The bytes as they are stored: a gzip stream when `entry.gzipped`."""
-        return os.pread(self._descriptor, entry.stored, entry.offset)
+        return self._pread(entry.stored, entry.offset)
 
     def raw_chunks(self, entry: PackedFile, size: int) -> Iterator[bytes]:
         """Like `read_raw`, in chunks of at most `size` bytes."""
         for start in range(0, entry.stored, size):
-            yield os.pread(self._descriptor, min(size, entry.stored - start), entry.offset + start)
+            yield self._pread(min(size, entry.stored - start), entry.offset + start)
 
 
 def _compress(name: str, content: bytes) -> tuple[bytes, bool]:
@@ -157,13 +165,12 @@ def _compress(name: str, content: bytes) -> tuple[bytes, bool]:
     return (smaller, True) if len(smaller) < len(content) * 0.9 else (content, False)
 
 
-def _read_index(descriptor: int) -> list[PackedFile]:
-    size = os.fstat(descriptor).st_size
+def _read_index(pread: Callable[[int, int], bytes], size: int) -> list[PackedFile]:
     try:
-        if os.pread(descriptor, len(MAGIC), 0) != MAGIC:
+        if pread(len(MAGIC), 0) != MAGIC:
             raise Malformed("not a pack")
-        start = int.from_bytes(os.pread(descriptor, TAIL, size - TAIL), "big")
-        return _ROWS.decode(os.pread(descriptor, size - TAIL - start, start))
+        start = int.from_bytes(pread(TAIL, size - TAIL), "big")
+        return _ROWS.decode(pread(size - TAIL - start, start))
     except (OSError, ValueError, OverflowError, msgspec.DecodeError) as error:
         raise Malformed("the pack is truncated") from error
 

@@ -18,6 +18,7 @@ from hexhub.services.search.fulltext.phrases import Phrase
 from hexhub.services.search.sources import Item
 
 FORMAT = 3
+ROW_SIZE = 64
 ENTRY_BITS = 15
 """An entry's ID is its package's ID, followed by this many bits. They hold `sources.ITEMS_MAX`."""
 RANKED_MAX = 60
@@ -79,6 +80,27 @@ class IndexedPackage:
     is_partial: bool
 
 
+def _files(path: Path) -> list[Path]:
+    return [path.with_name(path.name + suffix) for suffix in ("", "-wal", "-shm")]
+
+
+def disk_size(path: Path) -> int:
+    """Return the size of an index's files."""
+    return sum(file.stat().st_size for file in _files(path) if file.exists())
+
+
+def delete_files(path: Path) -> None:
+    """Delete an index that is not open."""
+    for file in _files(path):
+        file.unlink(missing_ok=True)
+
+
+def estimate_size(docs: AnalyzedDocs) -> int:
+    """Return the space that `put` needs. It writes the rows and their postings, first to its log."""
+    texts = (item.ref + item.title + item.text + tokens for item, tokens in docs.entries)
+    return 3 * sum(len(text) + ROW_SIZE for text in texts)
+
+
 class Index:
     """The SQLite index. Every method blocks, so call it on a thread."""
 
@@ -89,8 +111,7 @@ class Index:
             self._open()
         except sqlite3.DatabaseError:
             # Derived data: a file that cannot be read is created again.
-            for suffix in ("", "-wal", "-shm"):
-                path.with_name(path.name + suffix).unlink(missing_ok=True)
+            delete_files(path)
             self._open()
 
     def _open(self) -> None:
@@ -152,14 +173,17 @@ class Index:
             self._delete_rows(name)
         self._packages.pop(name, None)
 
+    def is_erased(self, removals: int) -> bool:
+        """Whether `erase_deleted` has run for this value."""
+        query = "select coalesce(max(at), 0) from erased"
+        return bool((removals,) == self._connection.execute(query).fetchone())
+
     def erase_deleted(self, removals: int) -> None:
-        """Rewrite the files without deleted text, once for each value of `removals`. Slow.
+        """Rewrite the files without deleted text, and record `removals`. Slow.
 
         FTS5 only marks deleted entries, and SQLite leaves them in free pages and in its log.
         """
         connection = self._connection
-        if (removals,) == connection.execute("select coalesce(max(at), 0) from erased").fetchone():
-            return
         with connection:
             connection.execute("insert into items (items) values ('optimize')")
         connection.execute("vacuum")

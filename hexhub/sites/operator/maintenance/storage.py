@@ -31,7 +31,8 @@ from hexhub.storage.backends import (
     layers_of,
     replica_cache_of,
 )
-from hexhub.storage.disk.disk_reserve import DiskReserve, caching_on_request
+from hexhub.storage.disk import data_directory
+from hexhub.storage.disk.disk_reserve import caching_on_request
 from hexhub.storage.ownership import location_state
 from hexhub.storage.ownership.rule import require_claimable
 
@@ -69,10 +70,11 @@ STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [
     scope=Scope.NODE_STATE,
     job="storage stats",
     returns="""{objects: int, bytes: int, referenced: int, unreferenced: int,
-    unreferenced_bytes: int, damaged: int, missing: int, pending_objects: int}""",
+    unreferenced_bytes: int, damaged: int, missing: int, pending_objects: int,
+    data_directory: {'*': int}}""",
 )
 async def stats(call: Call) -> object:
-    """Number and size of all stored objects, and of the unused ones."""
+    """Number and size of all stored objects, of the unused ones, and of the data directory."""
     hub = call.hub
     keep = await table_scans.referenced_objects(hub.store, settle_s=0)
     count = size = stray = stray_size = 0
@@ -89,6 +91,9 @@ async def stats(call: Call) -> object:
         "damaged": hub.storage.damaged,
         "missing": hub.storage.damage.missing,
         "pending_objects": hub.storage.behind,
+        "data_directory": await asyncio.to_thread(
+            data_directory.measure, hub.node.settings.directory.parent
+        ),
     }
 
 
@@ -176,10 +181,9 @@ async def describe_status(hub: Hub) -> dict[str, object]:
 
 
 async def _space_warning(hub: Hub) -> str | None:
-    settings, cache = hub.node.settings, replica_cache_of(hub.storage)
+    data, cache = hub.files.spool.reserve, replica_cache_of(hub.storage)
     is_evicting = hub.backlogs.backfill is None or fetches_on_demand(hub.storage)
     evictable = cache.size if cache and is_evicting else 0
-    data = DiskReserve(settings.directory, settings.disk_reserve, hub.clock)
     warning = await data.space_warning(evictable)
     if not warning and (directory := layers_of(hub.storage).directory):
         with suppress(FileNotFoundError):  # which is reported as a detached storage

@@ -31,7 +31,7 @@ def archive(*members: tuple[tarfile.TarInfo, bytes]) -> bytes:
 
 def test_files_round_trip_through_a_pack(tmp_path: Path) -> None:
     files = {"b.png": os.urandom(900), "a.txt": b"a" * 5000, "empty": b""}
-    pack = Pack.write(tmp_path / "x.pack", [File(*each) for each in files.items()])
+    pack = Pack.build([File(*each) for each in files.items()]).save(tmp_path / "x.pack")
     assert {path: pack.read(entry) for path, entry in pack.entries.items()} == files
     assert list(pack.entries) == sorted(files)
     assert pack.entries["a.txt"].gzipped
@@ -43,7 +43,7 @@ def test_files_round_trip_through_a_pack(tmp_path: Path) -> None:
 @pytest.mark.parametrize("length", [0, 5, 20, -1])
 def test_a_pack_that_was_cut_short_is_not_opened(tmp_path: Path, length: int) -> None:
     path = tmp_path / "x.pack"
-    Pack.write(path, [File("a.txt", b"a" * 500)])
+    Pack.build([File("a.txt", b"a" * 500)]).save(path)
     path.write_bytes(path.read_bytes()[:length])
     with pytest.raises(Malformed):
         Pack.open(path)
@@ -51,7 +51,7 @@ def test_a_pack_that_was_cut_short_is_not_opened(tmp_path: Path, length: int) ->
 
 def test_a_pack_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
     with pytest.raises(Malformed):
-        Pack.write(tmp_path / "x.pack", archives.docs_files(b"no archive"))
+        Pack.build(archives.docs_files(b"no archive")).save(tmp_path / "x.pack")
     assert list(tmp_path.iterdir()) == []
 
 
@@ -111,7 +111,7 @@ def test_links_of_a_package_lead_to_files_inside_of_it(tmp_path: Path) -> None:
         File("out", b"../../etc/passwd", link=True),
         File("round", b"round", link=True),
     ]
-    pack = Pack.write(tmp_path / "x.pack", files)
+    pack = Pack.build(files).save(tmp_path / "x.pack")
     for path in ("docs/README.md", "README.md", "docs/again"):
         found = pack.find(path)
         assert found is not None
@@ -121,7 +121,7 @@ def test_links_of_a_package_lead_to_files_inside_of_it(tmp_path: Path) -> None:
 
 def test_a_folder_listing_is_paginated(tmp_path: Path) -> None:
     paths = ["a", "lib-x/a", "lib/a", "lib/b/c", "lib/d", "lib0", "z"]
-    pack = Pack.write(tmp_path / "x.pack", [File(path, b"12") for path in paths[::-1]])
+    pack = Pack.build([File(path, b"12") for path in paths[::-1]]).save(tmp_path / "x.pack")
     listed, count, size = pack.list_folder("lib", 1, 5)
     assert ([entry.path for entry in listed], count, size) == (["lib/b/c", "lib/d"], 3, 6)
     assert [entry.path for entry in pack.list_folder("", 0, 9)[0]] == sorted(paths)

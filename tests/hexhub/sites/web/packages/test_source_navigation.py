@@ -70,7 +70,7 @@ def test_the_sidebar_is_bounded_and_always_has_the_current_file(tmp_path):
     folders = [f"lib/{number:03}/{name}.ex" for number in range(400) for name in "ab"]
     deep = [f"{'d/' * depth}{number}" for depth in range(30) for number in range(70)]
     files = ((path, b"", 0o644, False, False) for path in (*icons, *folders, *deep))
-    pack = Pack.write(tmp_path / "pack", files)
+    pack = Pack.build(files).save(tmp_path / "pack")
     for path in (icons[0], icons[700], icons[-1], folders[401], deep[0], deep[-1]):
         shown = list(visible(file_tree.sidebar(pack, path)))
         assert path in shown
