@@ -224,7 +224,7 @@ async def _git_response(call: Call, row: SourceRepository, body: bytes | None) -
         "Cache-Control": "no-store",
         "X-Content-Type-Options": "nosniff",
     }
-    return blobs.Streamed(200, headers, sources.git_server.respond(folder, origin, request))
+    return blobs.Streamed(200, headers, sources.git_server.respond(row, folder, origin, request))
 
 
 @routes.get("/sources/-/gitconfig", allow=READER)

@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import re
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Hashable, Mapping
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from hexhub.clock import Clock
 from hexhub.errors import HubError
 from hexhub.mirror.sources import git_program, git_relay
+from hexhub.mirror.sources.git_copies import LocalCopies
+from hexhub.mirror.sources.git_output import SharedOutput
 from hexhub.mirror.sources.origin import Origins
+from hexhub.schema import SourceRepository
 
-CLIENTS_MAX = 32
+PACKS_MAX = 4
+"""Packfiles that are built at a time. Each needs about 0.5 KB of memory per object."""
+LISTINGS_MAX = 8
+"""Ref lists have their own limit, so that they never wait for a packfile."""
 
 _REVIEW_REF = re.compile(rb"ref-prefix refs/(?:pull|pull-requests|merge-requests|changes|notes)/")
 _UNKNOWN_OBJECT = re.compile(rb"[0-9a-f]{4}ERR upload-pack: not our ref")
@@ -29,14 +37,16 @@ class GitRequest:
 
 
 class GitServer:
-    def __init__(self, origins: Origins, clock: Clock) -> None:
+    def __init__(self, origins: Origins, copies: LocalCopies, clock: Clock) -> None:
         self._clock = clock
         self._origins = origins
-        self.clients = asyncio.Semaphore(CLIENTS_MAX)
-        """Limits the git processes that serve clients."""
+        self._copies = copies
+        self.packs = asyncio.Semaphore(PACKS_MAX)
+        self.listings = asyncio.Semaphore(LISTINGS_MAX)
+        self._outputs = WeakValueDictionary[Hashable, SharedOutput]()
 
     async def respond(
-        self, folder: Path, url: str, request: GitRequest
+        self, row: SourceRepository, folder: Path, url: str, request: GitRequest
     ) -> AsyncGenerator[bytes, None]:
         """Yield the response's body. `url` is the repository's origin.
 
@@ -44,7 +54,7 @@ class GitServer:
         every fork, so any user could otherwise add them to the copy that all others fetch.
         """
         body = request.body or b""
-        async with aclosing(self._run(folder, request)) as stored:
+        async with aclosing(self._read(row, folder, request)) as stored:
             first = await anext(stored, b"")
             if not (_UNKNOWN_OBJECT.match(first) or _lists_review_ref(body)):
                 yield first
@@ -64,7 +74,10 @@ class GitServer:
         if fallback:
             yield fallback
 
-    async def _run(self, folder: Path, request: GitRequest) -> AsyncGenerator[bytes, None]:
+    async def _read(
+        self, row: SourceRepository, folder: Path, request: GitRequest
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield git's response. Identical requests for the same refs share one process."""
         sent, is_listing = request.headers, request.body is None
         variables = {
             "GIT_PROJECT_ROOT": str(folder),
@@ -77,9 +90,24 @@ class GitServer:
             "HTTP_CONTENT_ENCODING": "gzip" if "gzip" in sent.get("Content-Encoding", "") else "",
         }
         body = request.body or b""
+        digest = hashlib.sha256(body).digest()
+        key = (row.id, row.refs, row.head, row.packs, digest, *variables.values())
+        with self._copies.pinned(row.id):
+            output = self._outputs.get(key)
+            if output is None or not output.is_shareable:
+                slots = self.listings if is_listing or git_relay.is_listing(body) else self.packs
+                program = self._run(slots, folder, body, variables)
+                output = self._outputs[key] = SharedOutput(program, folder, self._copies.reserve)
+            async with aclosing(output.read()) as chunks:
+                async for chunk in chunks:
+                    yield chunk
+
+    async def _run(
+        self, slots: asyncio.Semaphore, folder: Path, body: bytes, variables: Mapping[str, str]
+    ) -> AsyncGenerator[bytes, None]:
         program = git_program.stream(folder, "http-backend", stdin=body, variables=variables)
         head: bytes | None = b""
-        async with self.clients, aclosing(program):
+        async with slots, aclosing(program):
             # Git reports a bad request, such as an unknown commit, in its own output.
             with suppress(git_program.GitFailed):
                 async for chunk in program:

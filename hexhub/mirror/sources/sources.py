@@ -62,7 +62,7 @@ class Sources:
         self.repositories = SourceRepositories(
             store, storage, spool, self.origins, copies, settings, clock.now
         )
-        self.git_server = GitServer(self.origins, clock)
+        self.git_server = GitServer(self.origins, copies, clock)
         self._plans: LRUCache[Hashable, DownloadPlan] = LRUCache(PACKAGES_CACHED_MAX)
         self._reading = asyncio.Lock()
         store.subscribe(self._changed)

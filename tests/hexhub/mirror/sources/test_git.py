@@ -157,7 +157,7 @@ async def test_missing_git_program_is_explained(world, monkeypatch):
 
 async def test_client_that_disconnects_releases_its_git_process(world, monkeypatch):
     world.origin.repository("acme/lib").commit({"a": b""})
-    clients = world.hub.hub.sources.git_server.clients = asyncio.Semaphore(1)
+    clients = world.hub.hub.sources.git_server.listings = asyncio.Semaphore(1)
     responses = []  # referenced, because the garbage collector may not run for a long time
 
     async def write(response, chunk):
