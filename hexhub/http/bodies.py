@@ -293,7 +293,8 @@ def is_withheld(request: BaseRequest) -> bool:
 async def spool_upload(call: Call) -> AsyncIterator[Spooled]:
     """Spool and hash an upload, in memory or on disk.
 
-    Authorize the caller first, because this sends `100 Continue`. An oversized body is a
+    Authorize the caller first, because this waits for a slot, and sends `100 Continue`.
+    An oversized body is a
     validation error rather than a 413, which rebar3_hex prints as success.
     """
     request, size_max = call.request, call.hub.package_size
@@ -308,9 +309,12 @@ async def spool_upload(call: Call) -> AsyncIterator[Spooled]:
     elif (request.content_length or 0) > size_max + UPLOAD_SIZE_MORE:
         raise too_big
     try:
-        sender = call.actor.name or call.ip
         async with call.hub.files.spool.take(
-            stream(request), size_max + UPLOAD_SIZE_MORE, in_memory=True, sender=sender
+            stream(request),
+            size_max + UPLOAD_SIZE_MORE,
+            in_memory=True,
+            sender=call.actor.name or call.ip,
+            expected_size=request.content_length or 0,
         ) as spooled:
             if spooled.size > size_max:
                 raise too_big

@@ -8,14 +8,13 @@ import io
 import itertools
 import os
 import shutil
-from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from pathlib import Path
 
 import structlog
 
-from hexhub.errors import TooLarge, Unavailable
+from hexhub.errors import TooLarge
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.damage import Damaged
@@ -23,14 +22,11 @@ from hexhub.storage.disk.disk_errors import translate_write_error
 from hexhub.storage.disk.disk_reserve import DiskReserve, Purpose
 from hexhub.storage.disk.local import CHUNK
 from hexhub.storage.disk.write_check import WriteCheck
+from hexhub.storage.upload_slots import UploadSlots
 
 IN_MEMORY_MAX = 256 * 1024
 """The largest body without a file. It must fit one frame to a member, and one request to a bucket."""
-FLUSH_AT = 1 << 20
-UPLOADS_MAX = 128
-"""The limit on concurrent uploads. Each may use 1 MB of memory and 20 MB of disk."""
-UPLOADS_PER_SENDER_MAX = 32
-"""The limit per sender, so that one slow client cannot block all others."""
+FLUSH_AT = 256 * 1024
 
 
 def is_small(size: int) -> bool:
@@ -48,8 +44,7 @@ class Spool:
         self.write_check = WriteCheck(folder)
         self.reserve = DiskReserve()
         """In a node, the reserve of the data directory, which all of its writers share."""
-        self._taken = 0
-        self._taken_from: Counter[str] = Counter()
+        self._slots = UploadSlots(lambda: self.reserve.room(Purpose.PUBLISH))
         self._names = itertools.count()
 
     def small(self, data: bytes, checksum: bytes | None = None) -> Spooled:
@@ -73,49 +68,36 @@ class Spool:
         *,
         in_memory: bool = False,
         sender: str | None = None,
+        expected_size: int = 0,
         is_claimed: bool = False,
     ) -> AsyncIterator[Spooled]:
         """Write a body to a file that is deleted after the block unless it was moved.
 
-        With `in_memory`, a small body is not written before it is stored. Raises TooLarge
-        above `size_max` bytes, StorageFull without room, Unavailable when there are too many
-        uploads, in all or from this sender. With `is_claimed`, the caller has claimed the space.
+        With `in_memory`, a small body is not written before it is stored. With `is_claimed`, the
+        caller has claimed the space. Raises TooLarge above `size_max` bytes, StorageFull without
+        room, and Unavailable if no slot becomes free.
         """
-        if self._taken >= UPLOADS_MAX:
-            raise Unavailable("too many uploads in progress")
-        if sender is not None and self._taken_from[sender] >= UPLOADS_PER_SENDER_MAX:
-            raise Unavailable(f"too many uploads in progress for {sender}")
-        self._taken += 1
-        if sender is not None:
-            self._taken_from[sender] += 1
         path: Path | None = None
-        try:
-            first = bytearray()
-            async for chunk in chunks:
-                first += chunk
-                if len(first) > min(IN_MEMORY_MAX if in_memory else 0, size_max):
-                    break
-            else:
-                yield self.small(bytes(first))
-                return
-            path = self._folder / f"{next(self._names):x}"
-            descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-            with os.fdopen(descriptor, "wb", buffering=0) as file:
-                reserve = DiskReserve() if is_claimed else self.reserve
-                chunks = _prepend(bytes(first), chunks)
-                size, checksum = await _write(chunks, file, size_max, reserve)
-            yield Spooled(path, size, checksum)
-        except OSError as error:
-            self.write_check.is_in_doubt = True
-            raise translate_write_error(error) from error
-        finally:
-            self._taken -= 1
-            if sender is not None:
-                self._taken_from[sender] -= 1
-                if not self._taken_from[sender]:
-                    del self._taken_from[sender]
-            if path is not None:
-                self._delete(path)
+        async with self._slots.hold(sender, expected_size):
+            try:
+                first = bytearray()
+                if await _read_small(
+                    chunks, first, min(IN_MEMORY_MAX if in_memory else 0, size_max)
+                ):
+                    yield self.small(bytes(first))
+                    return
+                path = self._folder / f"{next(self._names):x}"
+                descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+                with os.fdopen(descriptor, "wb", buffering=0) as file:
+                    reserve = DiskReserve() if is_claimed else self.reserve
+                    size, checksum = await _write(first, chunks, file, size_max, reserve)
+                yield Spooled(path, size, checksum)
+            except OSError as error:
+                self.write_check.is_in_doubt = True
+                raise translate_write_error(error) from error
+            finally:
+                if path is not None:
+                    self._delete(path)
 
     def _delete(self, path: Path) -> None:
         try:
@@ -154,38 +136,41 @@ async def one_chunk(data: bytes) -> AsyncIterator[bytes]:
     yield data
 
 
-async def _prepend(first: bytes, chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    yield first
+async def _read_small(chunks: AsyncIterator[bytes], buffer: bytearray, size_max: int) -> bool:
+    """Read until the buffer exceeds `size_max`. Returns whether the body ended first."""
     async for chunk in chunks:
-        yield chunk
+        buffer += chunk
+        if len(buffer) > size_max:
+            return False
+    return True
 
 
 async def _write(
+    buffer: bytearray,
     chunks: AsyncIterator[bytes],
     file: io.RawIOBase | io.FileIO,
     size_max: int,
     reserve: DiskReserve,
 ) -> tuple[int, bytes]:
-    """Write all chunks off the event loop, a megabyte at a time. Returns their size and SHA-256."""
-    digest, size, waiting = hashlib.sha256(), 0, bytearray()
+    """Write the buffer and all chunks off the event loop. Returns their size and SHA-256."""
+    digest, size, has_ended = hashlib.sha256(), 0, False
 
     def flush(data: bytearray) -> None:
         digest.update(data)
-        view = memoryview(data)
-        while view:
-            view = view[os.write(file.fileno(), view) :]
+        written = 0
+        while written < len(data):
+            written += os.write(file.fileno(), memoryview(data)[written:])
+        data.clear()
 
-    async for chunk in chunks:
-        size += len(chunk)
+    while not has_ended:
+        limit = min(FLUSH_AT, size_max - size)
+        has_ended = len(buffer) <= limit and await _read_small(chunks, buffer, limit)
+        size += len(buffer)
         if size > size_max:
             raise TooLarge
-        waiting += chunk
-        if len(waiting) >= FLUSH_AT:
-            async with reserve.claim(len(waiting), Purpose.PUBLISH):
-                await _run_to_completion(flush, waiting)
-            waiting = bytearray()
-    # The reserve covers the last piece, so that probes and small downloads work on a full volume.
-    await _run_to_completion(flush, waiting)
+        # The reserve covers the last piece, so that small downloads work on a full volume.
+        async with nullcontext() if has_ended else reserve.claim(len(buffer), Purpose.PUBLISH):
+            await _run_to_completion(flush, buffer)
     return size, digest.digest()
 
 
