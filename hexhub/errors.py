@@ -133,7 +133,11 @@ class NodeRequired(HubError):
 
 
 class TooManyRequests(HubError):
-    """A rate limit was exceeded (429)."""
+    """A rate limit was exceeded (429). By default, it is one of the sign-in limits."""
+
+    def __init__(self, message: str = "", retry_after_s: int = 15 * 60) -> None:
+        super().__init__(message)
+        self.retry_after_s = retry_after_s
 
 
 class OauthRefused(HubError):

@@ -110,7 +110,9 @@ def error_headers(call: Call, error: Exception) -> dict[str, str]:
         headers["WWW-Authenticate"] = error.challenge
     if isinstance(error, errors.SignatureFailure):
         headers[FAILURE_HEADER] = "1"
-    if isinstance(error, errors.Unreachable):
+    if isinstance(error, errors.TooManyRequests):
+        headers["Retry-After"] = str(error.retry_after_s)
+    elif isinstance(error, errors.Unreachable):
         headers |= client_workarounds.retry_after_header(call.user_agent, error.retry_after_s)
     elif isinstance(error, errors.Unavailable | ClusterError) and not isinstance(
         error, KeyInvalid | TooLarge

@@ -29,9 +29,9 @@ GITLAB_PUBLISH = f"publish:\n  image: {IMAGE}\n  rules:\n    - if: $CI_COMMIT_TA
 def token_exchange(target: Target) -> str:
     """Return commands that exchange the ID token in HUB_TOKEN for an API key, or show the error."""
     return (
-        "HEX_API_KEY=$(curl -sS -H 'Content-Type: application/json'"
+        "HEX_API_KEY=$(curl -sS --retry 3 -H 'Content-Type: application/json'"
         ' -d "{\\"jwt\\":\\"$HUB_TOKEN\\"}" \\\n'
-        f"  {target.url}/api/trusted-publishing/token | jq -re '.token // error(tojson)')"
+        f"  {target.url}/api/trusted-publishing/token | jq -sre 'last | .token // error(tojson)')"
     )
 
 
@@ -54,7 +54,7 @@ def github_docs(target: Target) -> str:
     build = "mix docs --formatter html", "tar -czf docs.tgz -C doc ."
     release = f"repos/{target.repository}/packages/{target.repository}_shop/releases/0.1.0"
     upload = (
-        f'curl -sS --fail-with-body -H "Authorization: ${Secret.DOCS}" \\\n'
+        f'curl -sS --fail-with-body --retry 3 -H "Authorization: ${Secret.DOCS}" \\\n'
         "  -H 'Content-Type: application/octet-stream' --data-binary @docs.tgz \\\n"
         f"  {target.url}/api/{release}/docs"
     )

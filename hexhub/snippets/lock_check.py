@@ -23,6 +23,8 @@ def lock_check(target: Target) -> str:
     auth = f' -H "Authorization: ${secret}"' if target.needs_key else ""
     api, query = f"{target.url}/api", "fail=high&format=text"
     if not target.private:
-        return f'curl --fail-with-body --data-binary @mix.lock{auth} "{api}/check?{query}"'
+        return (
+            f'curl --fail-with-body --retry 3 --data-binary @mix.lock{auth} "{api}/check?{query}"'
+        )
     url = f"{api}/orgs/{target.repository}/projects/my_app/lock?ref=$ref&{query}"
-    return f'{FIND_REF}curl --fail-with-body -T mix.lock{auth} \\\n  "{url}"'
+    return f'{FIND_REF}curl --fail-with-body --retry 3 -T mix.lock{auth} \\\n  "{url}"'

@@ -25,6 +25,8 @@ EXCHANGE = "exchange"
 """Valid repository checks and token exchanges. They always have their own count."""
 EXCHANGE_FACTOR = 4
 """The default `exchange` limit, as a multiple of the general one. A CI job sends up to three."""
+FAILED_EXCHANGE = "failed-exchange"
+"""Only this count blocks the CI tokens of an IP address, so that its anonymous reads cannot."""
 
 _PAIR = re.compile(
     rf"(?:({'|'.join(GROUPS)}|{EXCHANGE}(?!\.ip))\.)?(ip|user|organization)=(\d{{1,7}})"
@@ -47,9 +49,15 @@ class RateLimits:
     def group_limit(self, group: str, kind: str) -> int | None:
         """Return a route group's limit for a kind of caller, or None if it has no separate one."""
         limit = self.of_groups.get(f"{group}.{kind}")
-        if limit is None and group == EXCHANGE:
-            return EXCHANGE_FACTOR * (self.user if kind == "user" else self.organization)
-        return limit
+        if limit is not None:
+            return limit
+        if group == FAILED_EXCHANGE:
+            return self.of_groups.get(f"{AUTH}.ip", self.ip)
+        general = self.user if kind == "user" else self.organization
+        if group == EXCHANGE:
+            return EXCHANGE_FACTOR * general
+        # All keys of an organization share its count, so one job's reads would block a release.
+        return general if group in (PUBLISH, WRITE) and kind != "ip" else None
 
     def __bool__(self) -> bool:
         return self.enabled

@@ -46,6 +46,7 @@ class RateLimitStatus:
     reset: int
     exceeded: bool
     message: str
+    retry_after_s: int
 
 
 class Limits:
@@ -138,6 +139,7 @@ class Limits:
             reset=(window + 1) * WINDOW_S,
             exceeded=used > limit,
             message=f"API rate limit exceeded for {kind} {shown}",
+            retry_after_s=(window + 1) * WINDOW_S - second,
         )
 
     def _begin(self, window: int) -> None:

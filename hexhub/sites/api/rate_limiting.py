@@ -10,7 +10,7 @@ from __future__ import annotations
 from hexhub.domain.auth import oauth_clients
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import TooManyRequests
-from hexhub.formats.configuration.rate_limits import EXCHANGE
+from hexhub.formats.configuration.rate_limits import EXCHANGE, FAILED_EXCHANGE
 from hexhub.http import stale_permissions
 from hexhub.http.call import Call
 from hexhub.services.limits.rate_limits import RateLimitStatus
@@ -46,15 +46,16 @@ def count_job_exchange(call: Call, source: str) -> None:
 
 def count_failed_exchange(call: Call) -> None:
     """Count a rejected exchange against the IP address. Raises TooManyRequests."""
+    call.hub.limits.count(call.ip, None, None, call.now, group=FAILED_EXCHANGE)
     _count(call, None, None, call.route.group)
 
 
 def require_address_allowance(call: Call) -> None:
-    """Raise TooManyRequests if the IP address has used up its limit, without counting."""
-    status = call.hub.limits.count(call.ip, None, None, call.now, group=call.route.group, cost=0)
+    """Raise TooManyRequests if too many exchanges of the IP address have failed."""
+    status = call.hub.limits.count(call.ip, None, None, call.now, group=FAILED_EXCHANGE, cost=0)
     if status is not None and status.remaining == 0:
         _set_headers(call, status)
-        raise TooManyRequests(status.message)
+        raise TooManyRequests(status.message, status.retry_after_s)
 
 
 def _count(call: Call, user: str | None, organization: str | None, group: str) -> None:
@@ -63,7 +64,7 @@ def _count(call: Call, user: str | None, organization: str | None, group: str) -
     if status is not None:
         _set_headers(call, status)
         if status.exceeded:
-            raise TooManyRequests(status.message)
+            raise TooManyRequests(status.message, status.retry_after_s)
 
 
 def _set_headers(call: Call, status: RateLimitStatus) -> None:

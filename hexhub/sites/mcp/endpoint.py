@@ -77,7 +77,7 @@ def _count(call: Call) -> None:
     user = actor.user.username if actor.user else None
     counted = call.hub.limits.count(call.ip, user, actor.organization, call.now, group=READ)
     if counted is not None and counted.exceeded:
-        raise TooManyRequests(counted.message)
+        raise TooManyRequests(counted.message, counted.retry_after_s)
 
 
 @routes.post("/mcp", allow=WHO)

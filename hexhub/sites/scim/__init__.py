@@ -64,7 +64,7 @@ async def _authenticate(call: Call) -> None:
         return
     counted = call.hub.limits.count(call.ip, None, None, call.now, group=AUTH)
     if counted is not None and counted.exceeded:
-        raise TooManyRequests(counted.message)
+        raise TooManyRequests(counted.message, counted.retry_after_s)
     raise Unauthenticated(
         "missing or invalid SCIM token; generate one with hexhub sso scim-token",
         'Bearer realm="SCIM"',

@@ -99,3 +99,19 @@ async def test_refused_jobs_write_a_limited_number_of_audit_entries(hub, mara, c
 def test_the_exchange_group_has_no_address_limit():
     with pytest.raises(Malformed):
         rate_limits.parse("exchange.ip=5")
+
+
+async def test_anonymous_reads_do_not_block_a_valid_job_token(hub, ci):
+    assert [await check(hub.nobody, "/api/packages") for _ in range(4)][-1] == 429
+    assert await job_exchange(hub, ci.token()) == 200
+
+
+@pytest.mark.parametrize("limits", ["user=2"])
+async def test_reads_do_not_use_up_the_limits_for_writing(hub, mara):
+    for _ in range(3):
+        refused = await mara.request("GET", "/api/packages", headers=NAT)
+    seconds = int(refused.headers["X-RateLimit-Reset"]) - int(hub.clock.now().timestamp())
+    assert (refused.status, refused.headers["Retry-After"]) == (429, str(seconds))
+    for method, path in (("POST", "/api/publish"), ("DELETE", "/api/packages/a/releases/1.0.0")):
+        statuses = [(await mara.request(method, path, headers=NAT)).status for _ in range(3)]
+        assert [each == 429 for each in statuses] == [False, False, True]

@@ -48,7 +48,7 @@ async def test_anonymous_requests_are_limited_per_ip_address_and_minute(hub: Tes
     assert reset % 60 == 0
     assert 0 < reset - hub.hub.now().timestamp() <= 60
     assert answers[3].value["message"] == "API rate limit exceeded for IP 192.0.2.7"
-    assert "Retry-After" not in answers[3].headers
+    assert 0 < int(answers[3].headers["Retry-After"]) <= 60
     assert (await get_from_ip(hub.nobody, "192.0.2.8")).status == 404, (
         "another address is not limited"
     )
@@ -205,7 +205,7 @@ async def test_a_rate_limited_rebar3_publish_gets_500(hub: TestHub) -> None:
     mara = await hub.user("mara")
     agent = "hex_core/0.7.1 (httpc) (OTP/25) (erts/13.1)"
     for _ in range(5):
-        await get_from_ip(mara, "192.0.2.7")
+        await mara.post("/api/publish", data=b"x", headers=FROM)
 
     response = await mara.post(
         "/api/publish", data=b"x", headers={"X-Forwarded-For": "192.0.2.7", "User-Agent": agent}
