@@ -59,7 +59,8 @@ def _check_all(options: Options, skipped: set[str]) -> Iterator[Finding]:
     for each in checks_local.check_disk(options.node_dir, is_running=is_running):
         if each.level != "ok" or not is_low:
             yield each
-    yield from checks_local.check_file_limit()
+    if not is_running:  # a running node reports its own
+        yield from checks_local.check_file_limit()
     yield from checks_sandbox.check_worker()
     yield from checks_local.check_root_secret(config)
     yield from checks_local.check_key_files(config)

@@ -11,9 +11,12 @@ import struct
 import sys
 from contextlib import suppress
 
+import structlog
 from aiohttp.web import Server
 
 from hexhub.errors import CannotStart
+from hexhub.http.server import HttpServer
+from hexhub.runtime.local import file_limit
 
 BACKLOG = 1024
 ACCEPT_BATCH = 256
@@ -65,19 +68,34 @@ class Listener:
 
     def _accept(self) -> None:
         for _ in range(self._batch):
+            if file_limit.is_short(self._sock.fileno()):
+                self._pause()
+                return
             try:
                 sock = self._sock.accept()[0]
             except (BlockingIOError, ConnectionAbortedError):
                 return
-            except OSError:  # no file descriptors are left
-                self._loop.remove_reader(self._sock.fileno())
-                self._again = self._loop.call_later(ACCEPT_AGAIN_S, self._listen)
+            except OSError:  # the whole system has no descriptors or memory left
+                self._pause()
                 return
             sock.setblocking(False)
             join = self._loop.connect_accepted_socket(self._server, sock, ssl=self._tls)
             task = self._loop.create_task(join)
             self._joining.add(task)
             task.add_done_callback(self._joined)
+
+    def _pause(self) -> None:
+        """Leave new connections in the backlog, and close idle ones to make room for them."""
+        if file_limit.record_shortage():
+            structlog.get_logger().warning(
+                "too many open files; closing idle connections",
+                limit=file_limit.current_limit(),
+                fix=file_limit.RAISE,
+            )
+        if isinstance(self._server, HttpServer):
+            self._server.close_idle_connections()
+        self._loop.remove_reader(self._sock.fileno())
+        self._again = self._loop.call_later(ACCEPT_AGAIN_S, self._listen)
 
     def _joined(self, task: asyncio.Task[object]) -> None:
         self._joining.discard(task)

@@ -26,6 +26,8 @@ from hexhub.http.response_cache.socket_io import HEAD_S, KEEPALIVE_S, STALL_S
 
 HEADER_SIZE_MAX = 32 * 1024
 """Per header. SSO proxies set domain-wide cookies that together exceed 8 KB."""
+IDLE_MIN_S = 1.0
+"""A connection that is idle for less may have a request on its way."""
 
 QUIET = logging.getLogger("hexhub.aiohttp")
 QUIET.addHandler(logging.NullHandler())
@@ -78,6 +80,7 @@ class Connection(RequestHandler):
         "_handed",
         "_head_timer",
         "_idle",
+        "_made_at",
         "_miss",
         "_peer",
         "_pending_misses",
@@ -113,6 +116,7 @@ class Connection(RequestHandler):
         """Whether `_is_idle` is known to be true; consecutive hits skip that check."""
         self.cache_consulted = False
         self._fd = -1
+        self._made_at = self._loop.time()
         self._peer = ""
         self._rest: asyncio.Task[None] | None = None
         """Sends the rest of a file; nothing is read meanwhile."""
@@ -222,6 +226,13 @@ class Connection(RequestHandler):
             or bool(self._waiting)
             or (self.transport is not None and self.transport.get_write_buffer_size() > 0)
         )
+
+    @property
+    def idleness(self) -> tuple[bool, float]:
+        """Whether the connection has yet to complete a request, and its seconds of inactivity."""
+        if self._next_keepalive_close_time == self._untouched:
+            return True, self._loop.time() - self._made_at
+        return False, self._loop.time() - (self._next_keepalive_close_time - KEEPALIVE_S)
 
     def _is_idle(self) -> bool:
         """Whether no response is pending, and both parsers agree that a request starts next."""
@@ -384,6 +395,18 @@ class HttpServer(Server):
             isinstance(connection, Connection) and connection.busy
             for connection in self.connections
         )
+
+    def close_idle_connections(self) -> None:
+        """Close up to a quarter of the connections: unused ones first, then the longest idle."""
+        idle = [
+            each
+            for each in self.connections
+            if isinstance(each, Connection) and not each.busy and not each._request_in_progress
+        ]
+        idle.sort(key=lambda each: each.idleness, reverse=True)
+        for each in idle[: len(self.connections) // 4 + 1]:
+            if each.idleness[1] >= IDLE_MIN_S:
+                each.force_close()
 
     def disable_keepalive(self) -> None:
         """Close each connection after its next response.

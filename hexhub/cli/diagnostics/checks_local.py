@@ -21,14 +21,14 @@ from hexhub.errors import CannotStart, Malformed
 from hexhub.formats.text.byte_counts import size
 from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding
+from hexhub.monitoring.findings.node import check_open_files
 from hexhub.monitoring.findings.storage import FREE
-from hexhub.runtime.local.file_limit import raise_file_limit
+from hexhub.runtime.local.file_limit import current_limit, raise_file_limit
 from hexhub.runtime.local.mounts import network_file_system
 from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.s3.client import check_extra
 
 DISK_BAD = 64 << 20
-FILES_WARN = 4096
 CERTIFICATE_WARN_DAYS = 21
 
 CLOSED_MIRROR = Finding(
@@ -148,17 +148,9 @@ def check_disk(data_dir: Path, *, is_running: bool) -> Iterator[Finding]:
 
 
 def check_file_limit() -> Iterator[Finding]:
-    """Yield a finding on whether a node gets a high enough limit on open files."""
-    import resource
-
-    limit = raise_file_limit()
-    enough = limit >= FILES_WARN or limit == resource.RLIM_INFINITY
-    yield Finding(
-        "files",
-        "ok" if enough else "note",
-        f"the open file limit is {limit}",
-        "" if enough else "LimitNOFILE=65536 in the unit, or ulimit -Hn 65536",
-    )
+    """Yield a finding on the limit that a node would get from this shell."""
+    raise_file_limit()
+    return check_open_files({"open_files": {"limit": current_limit(), "exhausted": False}})
 
 
 def check_root_secret(config: Config) -> Iterator[Finding]:

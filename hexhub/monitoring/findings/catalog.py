@@ -184,6 +184,7 @@ SOURCES = (
         Check(
             "garbage collection", storage.check_collection, is_per_member=True, failure_level="note"
         ),
+        Check("files", node.check_open_files, is_per_member=True, failure_level="note"),
     ),
     Source(
         "/storage/sharing",

@@ -7,7 +7,9 @@ from typing import Any
 
 from hexhub.formats.text.plurals import pluralize
 from hexhub.monitoring.findings.finding import Finding
+from hexhub.runtime.local.file_limit import RAISE
 
+FILES_WARN = 4096
 MANUAL = "see docs/operations/README.md"
 STORAGE_FIX = "check the storage's volume or bucket, and its settings"
 QUORUM_FIX = "start the other voters, or see docs/operations/cluster-recovery.md#quorum-loss"
@@ -113,6 +115,19 @@ def _report_upstream(state: dict[str, Any]) -> Iterator[Finding]:
     if count := state.get("name_clashes"):
         problem = f"hosted packages whose names exist upstream or are not checked yet: {count}"
         yield Finding("upstream", "note", problem, "hexhub package clashes", cause="names")
+
+
+def check_open_files(status: dict[str, Any]) -> Iterator[Finding]:
+    """Report the node's limit on open files, which 0.12 omits."""
+    if (files := status.get("open_files")) is None:
+        return
+    message = f"the open file limit is {files['limit'] or 'not set'}"
+    if files["exhausted"]:
+        yield Finding("files", "bad", f"{message}, and the node has reached it", RAISE)
+    elif files["limit"] and files["limit"] < FILES_WARN:
+        yield Finding("files", "note", message, RAISE)
+    else:
+        yield Finding("files", "ok", message)
 
 
 def check_background_tasks(tasks: list[dict[str, Any]]) -> Iterator[Finding]:

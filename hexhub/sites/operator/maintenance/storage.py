@@ -20,6 +20,7 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.hub import Hub
+from hexhub.runtime.local import file_limit
 from hexhub.services.garbage_collection.garbage_collection import GRACE_S
 from hexhub.services.integrity.storage_integrity import IntegrityReport
 from hexhub.services.object_copying.storage_migration import Status, StorageMigration
@@ -62,7 +63,7 @@ STORAGE = """{cluster: str, ownership: str, owner: object|null, other_writers: [
     problem: str|null, needs_restore: bool, diverged: bool, detached: bool, halted: str|null,
     damaged: int, missing: int, unreadable: int,
     unreadable_replaced: int, caching_paused: bool, space_warning: str|null,
-    state: str, reason: str, command: str|null}"""
+    open_files: {limit: int|null, exhausted: bool}, state: str, reason: str, command: str|null}"""
 
 
 @routes.get("/storage", allow=READ)
@@ -128,7 +129,7 @@ async def sweep(call: Call, *, older_than_s: int | None, dry_run: bool) -> objec
 @routes.get("/storage/status", allow=READ)
 @Spec(scope=Scope.NODE_STATE, returns=STORAGE)
 async def status(hub: Hub) -> object:
-    """The owner of the storage, other writers, and known damage."""
+    """The owner of the storage, other writers, known damage, and the open file limit."""
     await hub.files.collector.ownership.refresh()
     return await describe_status(hub)
 
@@ -177,6 +178,7 @@ async def describe_status(hub: Hub) -> dict[str, object]:
         "unreadable_replaced": hub.storage.damage.unreadable_replaced,
         "caching_paused": await is_caching_paused(hub.storage),
         "space_warning": await _space_warning(hub),
+        "open_files": {"limit": file_limit.current_limit(), "exhausted": file_limit.was_short()},
     }
 
 
