@@ -51,7 +51,13 @@ from hexhub.mirror.cache.policies import (
     Removed,
 )
 from hexhub.mirror.cache.rejections import Rejections
-from hexhub.mirror.cache.running_fetches import Fetch, RunningFetches, still_fetching, wait_for
+from hexhub.mirror.cache.running_fetches import (
+    MISS_WAIT_S,
+    Fetch,
+    RunningFetches,
+    still_fetching,
+    wait_for,
+)
 from hexhub.mirror.cache.signature_failures import SignatureFailures
 from hexhub.mirror.cache.storing import FileStorer
 from hexhub.mirror.client.progress import Progress
@@ -303,7 +309,8 @@ class FileCache:
             raise failed.with_traceback(None)
         fetch = self._start_fetch(path, policy, FETCHES_MAX)
         try:
-            return await wait_for(fetch, policy.wait_s, policy.slow_wait_s, self._queue())
+            wait_s = max(policy.wait_s, MISS_WAIT_S.get())
+            return await wait_for(fetch, wait_s, policy.slow_wait_s, self._queue())
         except TimeoutError:
             raise still_fetching() from None
         except HubError:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import timedelta
 
@@ -17,6 +18,9 @@ from hexhub.mirror.cache.policies import (
 from hexhub.mirror.client.progress import Progress
 from hexhub.runtime.shielding import shield
 from hexhub.schema import CachedFile
+
+MISS_WAIT_S = ContextVar("miss_wait_s", default=0.0)
+"""The least wait for a file that is not cached."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +70,16 @@ class RunningFetches:
             for wait in fetch.waits:
                 if not wait.expired():
                     wait.reschedule(fetch.began + COLD_WAIT_S)
+
+
+@contextmanager
+def waiting_for_misses(wait_s: float) -> Iterator[None]:
+    """Let a caller with its own deadline wait longer than a Hex client would."""
+    token = MISS_WAIT_S.set(wait_s)
+    try:
+        yield
+    finally:
+        MISS_WAIT_S.reset(token)
 
 
 def still_fetching() -> Unreachable:

@@ -38,6 +38,7 @@ from hexhub.domain.rules.upstream_names import is_unchecked_import
 from hexhub.errors import HubError
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.repository.registry_values import RegistryPackage, RegistryRelease
+from hexhub.mirror.cache.running_fetches import waiting_for_misses
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 from hexhub.services.repositories.outage_readiness import OutageReadiness
 from hexhub.timings import Timings
@@ -390,7 +391,7 @@ class LockCheck:
         # Cached entries first, so that a hanging upstream cannot use up their time.
         cold = await time_slices.gather(mirror.cached.entry(one.name) is None for one in remote)
         pending = (remote[i] for i in sorted(range(len(remote)), key=cold.__getitem__))
-        with suppress(TimeoutError):
+        with suppress(TimeoutError), waiting_for_misses(self._timings.lock_check_s):
             async with asyncio.timeout(self._timings.lock_check_s):
                 await asyncio.gather(*(load(pending) for _ in range(CONCURRENCY)))
         for each in remote:  # cached evidence also applies after a failure or the deadline

@@ -16,7 +16,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, ReservedName
 from hexhub.sites.web.admin import pipeline, quotas
-from hexhub.sites.web.common import edit_forms, form_errors, lockouts, pages
+from hexhub.sites.web.common import edit_forms, form_errors, lockouts, pages, paging
 from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
@@ -32,7 +32,10 @@ async def list_conflicts(call: Call) -> StreamResponse:
 
 def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response:
     with call.hub.store.view() as view:
-        clashes = upstream_names.list_conflicts(view)
+        conflicts, allowed = upstream_names.list_conflicts(view), list(view.scan(AllowedName))
+        # One page number covers both lists, because resolving a conflict moves it to the second.
+        rows, pager = paging.page_of(call, max(len(conflicts), len(allowed)), "/admin/names?")
+        clashes = conflicts[rows]
         return pipeline.page(
             "names.html",
             status=422 if errors else 200,
@@ -41,7 +44,8 @@ def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response
             cached_names={
                 each.name for each in clashes if view.get(CachedFile, f"packages/{each.name}")
             },
-            allowed=list(view.scan(AllowedName)),
+            allowed=allowed[rows],
+            pager_of=pager,
             reserved=list(view.scan(ReservedName)),
             errors=errors,
         )

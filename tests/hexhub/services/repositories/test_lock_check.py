@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
+from hexhub.mirror.cache.file_cache import FileCache
 from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.formats.advisories.osv_records import advisory
 from tests.hexhub.mirrors import Pair
@@ -101,6 +104,21 @@ async def test_packages_left_at_the_deadline_are_unchecked(pair):
     await pair.publish("pine", "1.0.0")
     pair.hub.timings.lock_check_s = 0
     assert (await gate(pair, {"pine": "1.0.0"})).status == 503
+
+
+async def test_a_check_waits_longer_for_the_upstream_than_a_client(pair, monkeypatch):
+    for name in ("elm", "pine"):
+        await pair.publish(name, "1.0.0")
+    assert (await gate(pair, {"elm": "1.0.0"})).status == 200
+    fetch_on_miss = FileCache._fetch_on_miss
+
+    def with_short_wait(cache, path, policy):
+        return fetch_on_miss(cache, path, replace(policy, wait_s=0.01))
+
+    monkeypatch.setattr(FileCache, "_fetch_on_miss", with_short_wait)
+    pair.between.latency_s = 0.3
+    assert (await pair.get("/repo/packages/pine")).status == 503
+    assert (await gate(pair, {"pine": "1.0.0"})).status == 200
 
 
 async def test_projects_show_upstream_licenses_and_incomplete_checks(pair):
