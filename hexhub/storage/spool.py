@@ -21,8 +21,8 @@ from hexhub.storage.damage import Damaged
 from hexhub.storage.disk.disk_errors import translate_write_error
 from hexhub.storage.disk.disk_reserve import DiskReserve, Purpose
 from hexhub.storage.disk.local import CHUNK
+from hexhub.storage.disk.upload_slots import UploadSlots
 from hexhub.storage.disk.write_check import WriteCheck
-from hexhub.storage.upload_slots import UploadSlots
 
 IN_MEMORY_MAX = 256 * 1024
 """The largest body without a file. It must fit one frame to a member, and one request to a bucket."""
@@ -113,12 +113,16 @@ class Spool:
         store: Callable[[Spooled], Awaitable[None]],
         *,
         in_memory: bool = False,
+        is_claimed: bool = False,
     ) -> None:
         """Pass a copy of a stored object to `store`. Raises Damaged unless it has `checksum`.
 
         `verified_copy.copy_object` also records the damage, and tries another copy.
         """
-        async with self.take(blob.chunks(0, blob.size), blob.size, in_memory=in_memory) as spooled:
+        chunks = blob.chunks(0, blob.size)
+        async with self.take(
+            chunks, blob.size, in_memory=in_memory, is_claimed=is_claimed
+        ) as spooled:
             if spooled.checksum != checksum:
                 raise Damaged(f"{checksum.hex()} does not match its checksum")
             await store(spooled)

@@ -24,6 +24,7 @@ USES_SYSTEM_TIME = {
     "http/readers/": "runs in reader processes",
     "http/request_log.py": "runs in reader processes",
     "http/response_cache/lookup.py": "runs in reader processes",
+    "runtime/local/file_limit.py": "describes the process, which outlives a hub",
     "storage/disk/local.py": "compares with file times",
     "services/garbage_collection/garbage_collection.py": "compares with file times",
     "services/integrity/table_integrity.py": "compares with the store's time",

@@ -189,7 +189,7 @@ async def open_member_storage(config: Config, node: Node, spool: Spool, clock: C
             (config.storage_path / MARKERS).mkdir(parents=True, exist_ok=True)
         storage = adapt(await open_storage(config))
     if bucket_cache := layers_of(storage).bucket_cache:
-        bucket_cache.local.share_reserve(reserve)
+        bucket_cache.share_reserve(reserve)
     if shared := layers_of(storage).bucket:
         shared.clock = clock  # a custom backend replaces `open_storage`, whose arguments are fixed
         shared.may_sweep = partial(_may_sweep_bucket, node)

@@ -14,7 +14,7 @@ from hexhub.runtime.single_flight import SingleFlight
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.caches import eviction
 from hexhub.storage.damage import Damaged
-from hexhub.storage.disk.disk_reserve import Purpose
+from hexhub.storage.disk.disk_reserve import DiskReserve, Purpose
 from hexhub.storage.disk.local import LocalStorage
 from hexhub.storage.s3.storage import S3Storage
 from hexhub.storage.spool import Spool
@@ -144,9 +144,14 @@ class HybridStorage:
         if blob.size > self.size_max // 2:
             raise StorageFull("the object is too large for the cache")
         async with self._local.reserve.claim(blob.size, Purpose.CACHED_COPY):
-            await self._spool.copy_verified(blob, checksum, self._local.put)
+            await self._spool.copy_verified(blob, checksum, self._local.put, is_claimed=True)
         self._mark_used(checksum, blob.size)
         await self._evict()
+
+    def share_reserve(self, reserve: DiskReserve) -> None:
+        """Apply the data directory's reserve to the cache and its spool."""
+        self._local.share_reserve(reserve)
+        self._spool.reserve = reserve
 
     async def upload_cached(self, checksum: bytes) -> None:
         """Repair an object in the bucket from the cache. Raises NotFound, Damaged."""

@@ -136,7 +136,9 @@ class Fetcher:
             return False
         try:
             async with self._copies.claim_copy(self._local, [checksum], blob.size):
-                await self._spool.copy_verified(blob, checksum, self._local.put, in_memory=True)
+                await self._spool.copy_verified(
+                    blob, checksum, self._local.put, in_memory=True, is_claimed=True
+                )
         except Damaged:
             return False
         return True

@@ -8,9 +8,9 @@ from contextlib import AsyncExitStack
 import pytest
 
 from hexhub.errors import Unavailable
-from hexhub.storage import upload_slots
+from hexhub.storage.disk import upload_slots
+from hexhub.storage.disk.upload_slots import UPLOADS_MAX, UPLOADS_PER_SENDER_MAX, UploadSlots
 from hexhub.storage.spool import Spool
-from hexhub.storage.upload_slots import UPLOADS_MAX, UPLOADS_PER_SENDER_MAX, UploadSlots
 from tests.support.packages import tarball
 
 
