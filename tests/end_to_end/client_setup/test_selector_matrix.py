@@ -225,7 +225,7 @@ def test_without_an_upstream_the_sign_in_survives_and_only_the_hub_receives_sour
 def test_a_profile_and_a_selector_of_0_6_0_keep_working(world, bare):
     bare.write("old", world.script_of_0_6_0())
     bare.enter("work").run(f"HUB_KEY={world.key()} escript ~/old acme --yes --no-install")
-    bare.assert_uses(HUB)
+    bare.assert_uses(HUB, tools=world.tools_of_old_setups)
 
     assert_fetches(bare.enter("shop"), "mix deps.get")
     assert "Updated" not in bare.run(f"{SAVED} acme --yes --no-install && {SAVED} status")

@@ -438,7 +438,7 @@ def test_the_setup_of_0_5_0_works_until_it_is_removed(world, laptop):
     replace_in(plugins, "{plugins,", "{disabled,")
     install_0_5_0(laptop, HUB)
     commit_selectors(laptop)
-    laptop.assert_uses(HUB)
+    laptop.assert_uses(HUB, tools=world.tools_of_old_setups)
     laptop.enter("open_source").run(
         f"mix hex.config api_key {world.key()}\nmix hex.organization auth acme --key {world.key()}\n"
         f"mix hex.repo add own https://own.test --auth-key {PERSONAL}"

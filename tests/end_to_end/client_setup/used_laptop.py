@@ -137,6 +137,11 @@ class World:
         text = setup_page.without_installation(setup_page.block(self.page, label))
         return text.replace(HUB, host)
 
+    @property
+    def tools_of_old_setups(self):
+        """From 3.28.1, rebar3 rejects the hub's key until the user repeats the setup."""
+        return ["mix"] if rebar3.has_root_keys(self.version) else list(FETCH)
+
     def script_of_0_6_0(self):
         values = f"https://{HUB}", self.hubs[HUB].public_key()
         code = f"from hexhub.snippets.setup_script import render; print(end=render(*{values!r}))"

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 import subprocess
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -34,6 +36,16 @@ def path_with(version: str) -> str:
     if not (folder / "rebar3").exists():
         not_installed("the current rebar3")
     return f"{folder}:{folder.parents[1] / 'erlang-current/bin'}:{os.environ['PATH']}"
+
+
+@functools.cache
+def has_root_keys(version: str) -> bool:
+    """Whether this rebar3 verifies hex.pm's key chain, as it does from 3.28.1."""
+    with tempfile.TemporaryDirectory() as home:
+        environment = {"PATH": path_with(version), "HOME": home, **FRUGAL_ERLANG}
+        printed = run(["rebar3", "version"], cwd=Path(home), environment=environment).text
+    (numbers,) = re.findall(r"rebar (\d+)\.(\d+)\.(\d+)", printed)
+    return tuple(map(int, numbers)) >= (3, 28, 1)
 
 
 def plugin_packages() -> list[bytes]:
