@@ -72,7 +72,8 @@ def test_both_clients_fetch_through_both_routes(tmp_path, builds):
     }
     required = ["setup", "setup", "repo:", "organization:", "plain", "blocked", "blocked", "plugin"]
     assert passed[4:] == required + [name for name, can_run in optional.items() if can_run]
-    assert output.stdout.count("skipped: ") == list(optional.values()).count(False)
+    skipped = re.findall(r"(?m)^(?:mix|rebar3) +(\S+) +skipped", output.stdout)
+    assert skipped == [name for name, can_run in optional.items() if not can_run]
     assert re.search(r"\nElixir 1\..*\nHex 2\..*\nrebar 3\.", output.stdout)
 
 
