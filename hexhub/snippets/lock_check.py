@@ -12,7 +12,7 @@ FIND_REF = r"""if [ -n "${CI_MERGE_REQUEST_IID-}" ]; then ref=refs/merge-request
 elif [ -n "${CI_COMMIT_TAG-}" ]; then ref=refs/tags/$CI_COMMIT_TAG
 elif [ -n "${CI_COMMIT_BRANCH-}" ]; then ref=${CI_COMMIT_REF:-refs/heads/$CI_COMMIT_BRANCH}
 elif [ "${GITHUB_EVENT_NAME-}" = pull_request_target ]; then ref=refs/pull/$(jq .number "$GITHUB_EVENT_PATH")/merge
-else ref=${GITHUB_REF:-$(git symbolic-ref -q HEAD || echo HEAD)}; fi
+else ref="${GITHUB_REF:-$(git symbolic-ref -q HEAD || echo HEAD)}"; fi
 ref=$(printf %s "$ref" | od -An -v -tx1 | tr -d ' \n' | sed 's/../%&/g')
 """
 
