@@ -130,7 +130,7 @@ def gleam_publish_curl(target: Target, key: str = KEY_PLACEHOLDER) -> str:
     prefix = f"/repos/{target.repository}" if target.private else ""
     return (
         f"{GLEAM_EXPORT} && \\\n"
-        f'curl --fail-with-body -H "Authorization: {key}" -H "Content-Type: application/octet-stream" \\\n'
+        f'curl --fail-with-body --retry 3 -H "Authorization: {key}" -H "Content-Type: application/octet-stream" \\\n'
         f"  --data-binary @build/{target.package}-{target.version}.tar"
         f' "{target.url}/api{prefix}/publish"'
     )
