@@ -16,9 +16,11 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache.request_matcher import theme
 from hexhub.schema import Release
 from hexhub.sites.hexdocs import access_tokens, exdoc_shim, storage_shim
+from hexhub.sites.shared.content import packed_files
 from hexhub.sites.shared.urls import docs_urls, package_links
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
 from hexhub.storage.unpacked import Pack, PackedFile
+from hexhub.storage.unpacked.pack import File
 
 TYPES = {
     "htm": "text/html; charset=utf-8",
@@ -128,11 +130,22 @@ async def serve_file(
     if is_fresh(call.request, etag):
         return Response(status=304, headers=headers)
     takes_gzip = "gzip" in call.request.headers.get("Accept-Encoding", "")
-    body, gzipped = await package_links.offload(
-        call, entry.size, partial(_body, pack, entry, rewritten, script, takes_gzip)
-    )
-    if gzipped:
+    if rewritten is None:
+        return await packed_files.respond(call, pack, entry, headers, takes_gzip=takes_gzip)
+    if script:
+        has_type = rewritten.lstrip()[:9].lower() == b"<!doctype"
+        script = (DOCTYPE if has_type else b"") + script
+    if entry.size > packed_files.IN_MEMORY_MAX:  # a slow client then holds only a compressed copy
+        build = partial(Pack.build, [File("page", script + rewritten)])
+        own = await package_links.offload(call, entry.size, build)
+        return await packed_files.respond(
+            call, own, own.entries["page"], headers, takes_gzip=takes_gzip
+        )
+    body = script + rewritten
+    if takes_gzip:
         headers["Content-Encoding"] = "gzip"
+        compress = partial(gzip.compress, body, GZIP_LEVEL, mtime=0)
+        body = await package_links.offload(call, entry.size, compress)
     return Response(body=body, headers=headers)
 
 
@@ -151,19 +164,6 @@ def _shims(call: Call, place: DocsTarget) -> bytes:
     private = not access_tokens.is_open(call, place.repository)
     chosen = theme(call.request.headers.get("Cookie", ""))
     return storage_shim.script(base, chosen, private=private) + exdoc_shim.script(private=private)
-
-
-def _body(
-    pack: Pack, entry: PackedFile, page: bytes | None, script: bytes, takes_gzip: bool
-) -> tuple[bytes, bool]:
-    """Return the bytes to send, and whether they are compressed. `page` replaces the stored file."""
-    if page is None:
-        as_stored = entry.gzipped and takes_gzip
-        return (pack.read_raw(entry), True) if as_stored else (pack.read(entry), False)
-    if script:
-        has_type = page.lstrip()[:9].lower() == b"<!doctype"
-        page = (DOCTYPE if has_type else b"") + script + page
-    return (gzip.compress(page, GZIP_LEVEL, mtime=0), True) if takes_gzip else (page, False)
 
 
 def _age(place: DocsTarget, entry: PackedFile, is_page: bool) -> str:

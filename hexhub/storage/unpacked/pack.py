@@ -152,6 +152,17 @@ class Pack:
         """The bytes as they are stored: a gzip stream when `entry.gzipped`."""
         return self._pread(entry.stored, entry.offset)
 
+    def chunks(self, entry: PackedFile, size: int) -> Iterator[bytes]:
+        """Like `read`, in chunks of at most `size` bytes, none of which is empty."""
+        if not entry.gzipped:
+            yield from self.raw_chunks(entry, size)
+            return
+        inflate = zlib.decompressobj(wbits=31)
+        for data in self.raw_chunks(entry, size):
+            while chunk := inflate.decompress(data, size):
+                data = inflate.unconsumed_tail
+                yield chunk
+
     def raw_chunks(self, entry: PackedFile, size: int) -> Iterator[bytes]:
         """Like `read_raw`, in chunks of at most `size` bytes."""
         for start in range(0, entry.stored, size):

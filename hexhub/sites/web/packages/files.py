@@ -19,7 +19,7 @@ from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared.catalog import visibility
-from hexhub.sites.shared.content import docs_fallback, readmes
+from hexhub.sites.shared.content import docs_fallback, packed_files, readmes
 from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.sites.shared.urls.url_quoting import quote_path
 from hexhub.sites.web.common import pages
@@ -168,11 +168,12 @@ async def raw(call: Call, repository: str, name: str, version: str, path: str) -
     } | SANDBOX_HEADERS
     if is_fresh(call.request, entry.etag):
         return Response(status=304, headers=headers)
-    body = await package_links.offload(call, entry.size, partial(pack.read, entry))
-    text = source_text.read(body[:SNIFF_SIZE], part=len(body) > SNIFF_SIZE)
+    read_start = partial(next, pack.chunks(entry, SNIFF_SIZE), b"")
+    start = await package_links.offload(call, entry.size, read_start)
+    text = source_text.read(start, part=len(start) < entry.size)
     kind = f"text/plain; charset={text.charset}" if text else "application/octet-stream"
     headers["Content-Type"] = IMAGE_TYPES.get(suffix) or kind
-    return Response(body=body, headers=headers)
+    return await packed_files.respond(call, pack, entry, headers)
 
 
 async def proxy_readme_image(
