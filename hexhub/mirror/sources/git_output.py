@@ -6,7 +6,7 @@ import asyncio
 import os
 import tempfile
 import threading
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
 from pathlib import Path
 from typing import IO
@@ -19,12 +19,18 @@ from hexhub.storage.disk.disk_reserve import DiskReserve, Purpose
 class SharedOutput:
     """The output is a file, followed by a tail in memory. A short output needs no file.
 
-    Without disk space, the producer waits until every reader has received the tail.
+    Without disk space, the producer waits until every reader has received the tail. It first
+    awaits `before_pacing`.
     """
 
     def __init__(
-        self, chunks: AsyncGenerator[bytes, None], folder: Path, reserve: DiskReserve
+        self,
+        chunks: AsyncGenerator[bytes, None],
+        folder: Path,
+        reserve: DiskReserve,
+        before_pacing: Callable[[], Awaitable[None]],
     ) -> None:
+        self._before_pacing = before_pacing
         self._folder = folder
         self._reserve = reserve
         self._file: IO[bytes] | None = None
@@ -84,6 +90,7 @@ class SharedOutput:
         end = self._tail_at + len(self._tail)
         if not (self._has_gap or await self._store_tail()):
             self._has_gap = True
+            await self._before_pacing()
         if self._has_gap:
             await self._until(lambda: all(each == end for each in self._positions.values()))
         self._tail, self._tail_at = bytearray(), end

@@ -6,10 +6,13 @@ import asyncio
 import hashlib
 import re
 from collections.abc import AsyncGenerator, Hashable, Mapping
-from contextlib import aclosing, suppress
+from contextlib import AsyncExitStack, aclosing, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from weakref import WeakValueDictionary
+
+import structlog
 
 from hexhub.clock import Clock
 from hexhub.errors import HubError
@@ -21,6 +24,9 @@ from hexhub.schema import SourceRepository
 
 PACKS_MAX = 4
 """Packfiles that are built at a time. Each needs about 0.5 KB of memory per object."""
+PACED_MAX = 12
+"""Further packfiles, which lack disk space, and are therefore built at their clients' pace."""
+PACED_WAIT_S = 10.0
 LISTINGS_MAX = 8
 """Ref lists have their own limit, so that they never wait for a packfile."""
 
@@ -42,6 +48,7 @@ class GitServer:
         self._origins = origins
         self._copies = copies
         self.packs = asyncio.Semaphore(PACKS_MAX)
+        self.paced = asyncio.Semaphore(PACED_MAX)
         self.listings = asyncio.Semaphore(LISTINGS_MAX)
         self._outputs = WeakValueDictionary[Hashable, SharedOutput]()
 
@@ -96,18 +103,41 @@ class GitServer:
             output = self._outputs.get(key)
             if output is None or not output.is_shareable:
                 slots = self.listings if is_listing or git_relay.is_listing(body) else self.packs
-                program = self._run(slots, folder, body, variables)
-                output = self._outputs[key] = SharedOutput(program, folder, self._copies.reserve)
+                held = AsyncExitStack()
+                program = self._run(held, slots, folder, body, variables)
+                output = SharedOutput(
+                    program, folder, self._copies.reserve, partial(self._pace, held)
+                )
+                self._outputs[key] = output
             async with aclosing(output.read()) as chunks:
                 async for chunk in chunks:
                     yield chunk
 
+    async def _pace(self, held: AsyncExitStack) -> None:
+        """Free a process's slot for other fetches, because it now depends on its slowest client."""
+        try:
+            async with asyncio.timeout(PACED_WAIT_S):
+                await self.paced.acquire()
+        except TimeoutError:
+            structlog.get_logger().warning(
+                "Git fetch aborted: too many fetches lack disk space; enlarge the data volume"
+            )
+            raise
+        await held.aclose()
+        held.callback(self.paced.release)
+
     async def _run(
-        self, slots: asyncio.Semaphore, folder: Path, body: bytes, variables: Mapping[str, str]
+        self,
+        held: AsyncExitStack,
+        slots: asyncio.Semaphore,
+        folder: Path,
+        body: bytes,
+        variables: Mapping[str, str],
     ) -> AsyncGenerator[bytes, None]:
         program = git_program.stream(folder, "http-backend", stdin=body, variables=variables)
         head: bytes | None = b""
-        async with slots, aclosing(program):
+        async with held, aclosing(program):
+            await held.enter_async_context(slots)
             # Git reports a bad request, such as an unknown commit, in its own output.
             with suppress(git_program.GitFailed):
                 async for chunk in program:

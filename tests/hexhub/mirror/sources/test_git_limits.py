@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack, aclosing
 import pytest
 
 from hexhub.mirror.sources import git_copies, git_program
-from hexhub.mirror.sources.git_server import PACKS_MAX, GitRequest
+from hexhub.mirror.sources.git_server import PACED_MAX, PACKS_MAX, GitRequest
 from hexhub.schema import SourceRepository
 from tests.support.polling import eventually
 
@@ -66,11 +66,13 @@ async def test_a_full_volume_still_serves_fetches_and_ref_lists(world, fetch, mo
     monkeypatch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 1 << 20)
     await world.hub.hub.files.spool.reserve.measure()
     slow = [await fetch(f"git/{number}") for number in range(PACKS_MAX)]
-    slots = world.hub.hub.sources.git_server.packs
+    server = world.hub.hub.sources.git_server
     await world.git("ls-remote", world.url("acme/lib"))
-    assert slots.locked()
+    async with asyncio.timeout(60):
+        assert len(await finish(*await fetch())) > SIZE
+    await eventually(lambda: server.paced._value == PACED_MAX - PACKS_MAX)
     await slow.pop()[1].aclose()
-    await eventually(lambda: not slots.locked())
+    assert (server.packs._value, server.paced._value) == (PACKS_MAX, PACED_MAX - PACKS_MAX + 1)
     response, pack = await finish(*slow[0]), b""
     while size := int(response[:4], 16):
         pack += response[5:size] if response[4] == 1 else b""
