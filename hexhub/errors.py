@@ -160,6 +160,16 @@ class Unreachable(Unavailable):
     """The upstream is unavailable, or requests to it are paused (503)."""
 
 
+class Unverifiable(Unreachable):
+    """The upstream responds, but with an expired header, or without its key lists for now (503)."""
+
+    def __init__(self, problem: str, next_step: str, retry_after_s: int) -> None:
+        super().__init__(
+            f"{problem}. Next step for the hub's administrator: {next_step}", retry_after_s
+        )
+        self.problem, self.next_step = problem, next_step
+
+
 class NoResponse(HubError):
     """A member did not respond to a forwarded request, which may have taken effect (504)."""
 

@@ -132,14 +132,16 @@ def _upstream(hub: Hub) -> dict[str, object]:
     if hub.mirror is None:
         return {}
     circuit, settings = hub.mirror.upstream.circuit.state, hub.mirror.upstream.settings
+    is_unverifiable = hub.mirror.trust.obstacle is not None and not settings.offline
     with hub.store.view() as view:
         clashes = len(upstream_names.list_conflicts(view))
     return {
         "upstream": {
-            "ok": circuit == "closed" and not clashes and not settings.key_unknown,
+            "ok": circuit == "closed" and not (clashes or settings.key_unknown or is_unverifiable),
             "circuit": circuit,
             "offline": settings.offline,
             **({"key_unknown": True} if settings.key_unknown else {}),
+            **({"unverifiable": True} if is_unverifiable else {}),
             **({"paused": True} if settings.paused else {}),
             "name_clashes": clashes,
         }

@@ -323,7 +323,7 @@ class SourceClient:
             ):
                 url = f"{self.place.api_url}/cluster/status"
                 _, body = await self._client.get(url, JSON_SIZE_MAX, timeout=PROBE_TIMEOUT)
-                return b'"blobs_behind"' in body
+                return b'"quorum"' in body
         return self._has_hub_header
 
     def _same(self, repository: str) -> None:
@@ -335,7 +335,9 @@ class SourceClient:
         try:
             found = await self.verified(path)
         except SignatureFailure as error:
-            advice = f" ({error.cause})" if error.cause else ". Check the public key"
+            advice = (
+                f" ({error.cause}): {error.next_step}" if error.cause else ". Check the public key"
+            )
             if self.place.organization is None and await self.is_hexhub():
                 advice = MIRROR_ADVICE
             raise Malformed(f"registry resource: bad signature{advice}") from None

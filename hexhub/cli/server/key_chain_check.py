@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterator
 
 from hexhub.config import Config
-from hexhub.errors import HubError, SignatureFailure, Unreachable
+from hexhub.errors import HubError, SignatureFailure, Unreachable, Unverifiable
 from hexhub.monitoring.findings.finding import Finding, unchecked
 from hexhub.schema import PUBLIC
 
@@ -23,6 +23,8 @@ def check_key_chain(config: Config) -> Iterator[Finding]:
     except SignatureFailure as error:
         message = f"the upstream fails verification, so nothing new is mirrored ({error.cause})"
         yield Finding(ABOUT, "bad", message, error.next_step)
+    except Unverifiable as error:
+        yield Finding(ABOUT, "bad", f"nothing new is mirrored: {error.problem}", error.next_step)
     except (HubError, TimeoutError) as error:
         reason = f"the upstream's key chain ({str(error) or 'timeout'})"
         is_outage = isinstance(error, Unreachable | TimeoutError)

@@ -116,9 +116,9 @@ def _check_lists(
             "after that, the hub admits no new registry file"
         )
         yield TrustFinding("note", message, advice.CHECK_CLOCK)
-    if mirror.trust.expired_header is not None:
-        message = f"{name}: {mirror.trust.expired_header}, so new releases do not arrive"
-        yield TrustFinding("note", message, advice.CHECK_CLOCK)
+    if (obstacle := mirror.trust.obstacle) is not None:
+        message = f"{name}: {obstacle.problem}, so new releases do not arrive"
+        yield TrustFinding("note", message, obstacle.next_step)
 
 
 def _check_unconfirmed(mirror: Mirror, signers: dict[str, str | None]) -> Iterator[TrustFinding]:
@@ -134,6 +134,8 @@ def _check_unconfirmed(mirror: Mirror, signers: dict[str, str | None]) -> Iterat
         next_step = "import a new export that has them, or evict them"
     elif overdue:
         next_step = "check the upstream and any caching proxy, or evict them"
+    elif chain is not None and chain.lists is None:
+        next_step = "restore the hub's access to the upstream's key lists"
     else:
         next_step = "none: the hub confirms them in the background"
     paths = sorted(overdue or signers)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from hexhub.errors import HubError, SignatureFailure, Unreachable
+from hexhub.errors import HubError, SignatureFailure, Unreachable, Unverifiable
 from hexhub.formats.repository.key_chain import ChainError, Check, format_time
+from hexhub.runtime.retry_after import NO_AUTO_RETRY_S
 
 MANUAL = "docs/upstream-signing.md"
 RSA_SETTING = "HEXHUB_UPSTREAM_VERIFY=rsa"
@@ -30,7 +31,11 @@ _NEXT_STEPS = {
     ),
     Check.KEY_LIST_EXPIRED: CHECK_CLOCK,
     Check.KEY_LIST_EXPIRY_TOO_FAR: CHECK_CLOCK,
-    Check.FRESHNESS_EXPIRED: CHECK_CLOCK,
+    Check.FRESHNESS_EXPIRED: (
+        f"{CHECK_CLOCK}; if it never renews the header, set {NO_FRESHNESS_SETTING} as {MANUAL} "
+        "describes"
+    ),
+    Check.UNTRUSTED_KEY_LIST: f"{CHECK_PROXY}. If a proxy cannot pass the lists, set {RSA_SETTING}",
 }
 
 
@@ -48,10 +53,18 @@ def describe_failure(error: ChainError, update_error: HubError | None, now: floa
     """Return the error for a rejected response."""
     cause = describe(error, now)
     if error.check is Check.FRESHNESS_EXPIRED:  # a mirror sends this while its upstream is down
-        return Unreachable(f"the upstream's response is outdated ({cause})", 60)
+        problem = f"the upstream's response is outdated ({cause})"
+        return Unverifiable(problem, next_step(error), NO_AUTO_RETRY_S)
     if update_error is not None and update_error is not error:
         cause += f"; updating the key lists failed too: {update_error}"
     return SignatureFailure(next_step(error), cause)
+
+
+def describe_missing_lists(error: Unreachable) -> Unverifiable:
+    """Return the error for a file that arrived while the key lists do not."""
+    problem = f"the upstream's key lists cannot be fetched ({error})"
+    step = f"if this persists, {_NEXT_STEPS[Check.KEY_LIST_UNAVAILABLE]}"
+    return Unverifiable(problem, step, error.retry_after_s)
 
 
 def is_header_failure(error: HubError) -> bool:

@@ -17,7 +17,13 @@ from typing import TYPE_CHECKING, TypeVar
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from hexhub.clock import SYSTEM_CLOCK, Clock
-from hexhub.errors import BadUpstreamResponse, Malformed, SignatureFailure
+from hexhub.errors import (
+    BadUpstreamResponse,
+    Malformed,
+    SignatureFailure,
+    Unreachable,
+    Unverifiable,
+)
 from hexhub.formats.configuration.upstream_options import VerifyMode
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.crypto.checksum import sha256
@@ -77,8 +83,8 @@ class Trust:
         self.admission = FileAdmission(key=self.fingerprint)
         self.updates: KeyListUpdates | None = None
         self._clock = SYSTEM_CLOCK
-        self.expired_header: str | None = None
-        """Describes the last header that the upstream sent, if it had expired."""
+        self.obstacle: Unverifiable | None = None
+        """Why the upstream's last response counted as an outage, which no circuit breaker shows."""
 
     def connect(self, fetch: FetchList, clock: Clock, store: Store | None = None) -> None:
         """Call this before verifying a download, and `close` afterward."""
@@ -155,10 +161,13 @@ class Trust:
                 result = await asyncio.to_thread(verify, chain.usable())
         except ChainError as error:
             failure = advice.describe_failure(error, chain.error, self._clock.timestamp())
-            if error.check is Check.FRESHNESS_EXPIRED:
-                self.expired_header = str(failure)
+            if isinstance(failure, Unverifiable):
+                self.obstacle = failure
             raise failure from None
-        self.expired_header = None
+        except Unreachable as error:
+            self.obstacle = advice.describe_missing_lists(error)
+            raise self.obstacle from None
+        self.obstacle = None
         return result
 
     def _check_header(

@@ -106,6 +106,10 @@ def _report_upstream(state: dict[str, Any]) -> Iterator[Finding]:
         problem = "requests fail, so only cached files are served"
         fix = "check the upstream, proxy and firewall"
         yield Finding("upstream", "note", problem, fix, cause="upstream_outage", is_summary=True)
+    elif state.get("unverifiable"):
+        problem = "its responses cannot be verified, so only cached files are served"
+        fix = "`hexhub doctor` names the failed check"
+        yield Finding("upstream", "note", problem, fix, cause="upstream_outage", is_summary=True)
     elif state.get("key_unknown"):
         yield Finding("upstream", "note", "its public key is unknown", MANUAL)
     elif state.get("ok"):

@@ -47,8 +47,10 @@ class MirrorCollector(Collector):
         circuit = GaugeMetricFamily(
             "hexhub_mirror_circuit", "1 for the current circuit breaker state.", labels=["state"]
         )
+        is_unverifiable = mirror.trust.obstacle and not mirror.upstream.settings.offline
+        current = "open" if is_unverifiable else mirror.upstream.circuit.state
         for state in STATES:
-            circuit.add_metric([state], float(mirror.upstream.circuit.state == state))
+            circuit.add_metric([state], float(current == state))
         yield circuit
         yield GaugeMetricFamily(
             "hexhub_mirror_removed_upstream",

@@ -63,9 +63,7 @@ class CheckInputs:
             failures = (each.signature_failures for each in hub.upstreams.mirrors())
             counts = [(len(each.current()), len(each.lasting())) for each in failures]
             chains = (each.trust for each in hub.upstreams.mirrors())
-            lists = [
-                (each.lists and each.lists.identity, bool(each.expired_header)) for each in chains
-            ]
+            lists = [(each.lists and each.lists.identity, bool(each.obstacle)) for each in chains]
             return reloads, self._audited_index, counts, lists
         return reloads, self._audited_index if source.cost is Cost.TABLES else None
 

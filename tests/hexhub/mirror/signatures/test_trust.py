@@ -111,6 +111,7 @@ async def test_a_replay_with_an_expired_header_is_no_admission_and_no_validation
     status, text = await refusal(node, OAK)
     assert (status, "freshness_expired" in text, "local time" in text) == (503, True, True)
     assert ["freshness_expired" in each.message for each in await findings(node)] == [True]
+    assert "Retry-After" not in (await get(node, OAK)).headers  # or mix would print only a timeout
     upstream.extra_headers = {HEADER: replayed}
     await world.advance(minutes=1)
     assert (await get(node, PINE)).body == first.body
@@ -194,6 +195,24 @@ async def test_a_proxy_without_the_lists_or_the_header_needs_its_setting(world, 
     ]
     reported = json.loads((await node("doctor", "--json")).out)["findings"]
     assert [each["level"] for each in reported if setting in each["fix"]] == ["note"]
+
+
+@pytest.mark.parametrize("mode", ["rsa", "no-freshness"])
+async def test_failing_lists_or_expired_headers_never_freeze_a_mirror_unnoticed(world, mode):
+    upstream, setting = world.upstream, f"HEXHUB_UPSTREAM_VERIFY={mode}"
+    if mode == "rsa":
+        upstream.statuses |= dict.fromkeys(KEY_LISTS, 502)
+    else:
+        upstream.keys.header_s = -1
+    node = await world.start("hub", upstream_retry_delay="1")
+    status, text = await refusal(node, PINE)
+    assert (status, setting in text) == (503, True)
+    assert any(setting in each.next_step for each in await findings(node))
+    await node("doctor")  # `status` prints stored results
+    assert "cannot be verified" in (await node("status")).out
+    assert b'hexhub_mirror_circuit{state="open"} 1' in (await get(node, "/metrics")).body
+    (found,) = await probe(world)
+    assert (found.level, setting in found.fix) == ("bad", True)
 
 
 async def test_a_file_is_still_checked_without_the_header(world):
