@@ -86,13 +86,14 @@ def of_organization(view: View, organization: str) -> dict[str, list[ProjectLock
 
 
 def _order(lock: ProjectLock) -> tuple[int, datetime, str]:
-    order = (*refs.MAIN, "branch", "tag", "merge_request")
-    place = order.index(lock.ref if lock.ref in refs.MAIN else refs.type_of(lock))
+    names, kind = (*refs.MAIN, *refs.DEVELOP), refs.type_of(lock)
+    order = (*names, "branch", "tag", "merge_request")
+    place = order.index(lock.ref if kind == "branch" and lock.ref in names else kind)
     return place, lock.created_at, lock.ref
 
 
 def branches(view: View, organization: str, project: str) -> list[ProjectLock]:
-    """The refs of a project, the main one first: `main`, `master`, `trunk`, else the oldest branch.
+    """The refs of a project, the main one first: that with a usual name, else the oldest branch.
 
     Raises NotFound.
     """

@@ -15,6 +15,8 @@ from hexhub.errors import BadParameter
 from hexhub.schema import ProjectLock
 
 MAIN = ("main", "master", "trunk")
+DEVELOP = ("develop", "development", "dev")
+"""Without one of `MAIN`, these precede the oldest branch, which is often the one that added the job."""
 LENGTH_MAX = 200
 BRANCHES, TAGS = "refs/heads/", "refs/tags/"
 _ENDS_IN_VERSION = re.compile(r"(?:[0-9]\.[0-9]++(?:\.[0-9]++[-+][\w.+-]{1,64})?|\bv[0-9]++)\Z")
@@ -38,7 +40,8 @@ def validate(ref: str) -> None:
         raise BadParameter(
             "ref",
             f"must name a branch, tag or merge request, but is {ref!r}. Send a URL-encoded "
-            "Git ref, such as refs/heads/main, refs/tags/v1.4.0 or refs/pull/12/merge",
+            "Git ref, such as refs/heads/main, refs/tags/v1.4.0 or refs/pull/12/merge. "
+            "With the generated command, set HUB_REF",
         )
 
 

@@ -36,6 +36,8 @@ def _project_key(call: Call) -> tuple[str, str, str | None]:
     Raises BadRequest for a mistake that would select the main branch, or delete the whole project.
     """
     parameters.reject_near_misses(call, "ref")
+    if call.route.method == "DELETE" and (unknown := sorted(call.query.keys() - {"ref"})):
+        raise BadRequest(f"Unknown parameter {unknown[0]!a}. To remove one ref, send 'ref'.")
     given = set(call.request.query.getall("ref", ()))
     if len(given) > 1:
         raise BadRequest("ref is given with different values. Send it once.")

@@ -52,12 +52,13 @@ def snippet(name: str, hub: Hub, repository: str = PUBLIC, policy: str = "POLICY
 def gate(url: str, repository: str, *, closed: bool = False) -> Step:
     """Build the setup instruction for failing a CI build on a vulnerable lock file."""
     target = Target(url, repository, anonymous_read=not closed)
+    permission = f"project:{repository}/my_app" if target.private else "api:read"
     note = (
-        f"Store a key with only the permission project:{repository}/my_app as the secret "
+        f"Store a key with only the permission {permission} as the secret "
         f"{Secret.LOCK}, and give it only to this step."
     )
     return Step(
         "Fail the build on a high or critical finding",
         snippets.render("lock-check", target),
-        note if target.private else "",
+        note if target.needs_key else "",
     )

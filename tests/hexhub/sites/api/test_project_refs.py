@@ -49,7 +49,12 @@ JOBS = [
         "merge request refs/pull/5/head",
     ),
     ({}, "branch local"),
+    ({"GITHUB_REF": "refs/heads/main", "CHECKOUT": "refs/heads/release-1"}, "branch release-1"),
+    ({"GITHUB_REF": "refs/heads/main", "HUB_REF": "refs/tags/v2"}, "tag v2"),
 ]
+CHECK_OUT = f"""git init -q
+branch=${{CHECKOUT:-${{GITHUB_REF:-refs/heads/local}}}}
+case $branch in refs/heads/*) echo "ref: $branch" ;; *) echo {"1" * 40} ;; esac > .git/HEAD"""
 
 
 async def sign_in(hub, mara, role="write"):
@@ -80,7 +85,7 @@ async def test_the_offered_command_changes_main_only_on_main(hub, mara, tmp_path
     shared = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "no_proxy": "*"}
     shared |= {"HUB_LOCK_KEY": key.authorization, "GITHUB_EVENT_PATH": "event.json"}
 
-    async def run(variables, lock, prepare="git init -q -b local"):
+    async def run(variables, lock, prepare=CHECK_OUT):
         (tmp_path / "mix.lock").write_bytes(lock)
         process = await asyncio.create_subprocess_exec(
             *("sh", "-euc", f"{prepare}\n{command}"),
@@ -95,12 +100,24 @@ async def test_the_offered_command_changes_main_only_on_main(hub, mara, tmp_path
         code, output = await run(variables, AFFECTED)
         assert (code, "for the branch main of acme/shop" in output) == (22, True)
     for variables, ref in JOBS:
-        code, output = await run(variables, FIXED, ":")
+        code, output = await run(variables, FIXED)
         assert (code, f"for the {ref} of acme/shop" in output) == (0, True), output
     code, output = await run({}, FIXED, f"echo {'1' * 40} > .git/HEAD")
-    assert (code, "must name a branch" in output) == (22, True)
+    assert (code, "set HUB_REF" in output) == (22, True)
     assert (await mara.get(f"{LOCK}?ref=main")).body == AFFECTED
     assert (await mara.get(PROJECTS)).value[0]["worst"] == "high"
+
+
+async def test_develop_precedes_the_branch_that_added_the_job(mara):
+    for ref, lock in (("add-gate", FIXED), ("refs/tags/dev", FIXED), ("develop", AFFECTED)):
+        await mara.put(f"{LOCK}?ref={ref}", data=lock)
+    assert (await mara.get(PROJECTS)).value[0]["worst"] == "high"
+
+
+async def test_an_unknown_parameter_deletes_no_project(mara):
+    await mara.put(LOCK, data=FIXED)
+    assert (await mara.delete(f"{SHOP}?pr=12")).status == 400
+    assert len(await stored(mara)) == 1
 
 
 def test_the_manual_has_the_offered_command():
