@@ -14,6 +14,7 @@ from hexhub.domain.accounts import (
     managed_members,
     memberships,
     offboarding,
+    stopped_publishers,
     users,
 )
 from hexhub.domain.core import (
@@ -362,6 +363,8 @@ def revoke_access(tx: Transaction, origin: Origin, username: str, name: str, now
     """Remove a user's package ownerships and credential permissions in an organization."""
     for owner in list(tx.find(Owner, "user", username, name)):
         tx.delete(owner)
+        # Such a publisher acts for the organization, but the user may control its source.
+        stopped_publishers.report_package(tx, name, owner.package, now, readers=name)
     credentials.revoke_organization_access(tx, origin, username, name, now)
 
 

@@ -113,9 +113,13 @@ def _select_readers(row: Publisher, lost: set[str], earlier: EarlierRows) -> str
     return min(changed & lost, default=HUB)
 
 
-def report_package(tx: Transaction, repository: str, package: str, now: datetime) -> None:
+def report_package(
+    tx: Transaction, repository: str, package: str, now: datetime, readers: str | None = None
+) -> None:
     """Name the publishers that keep working for a package that lost an owner."""
-    change_notices.add(tx, Lookup(REMAINING, _find_for_package, (repository, package, now)))
+    change_notices.add(
+        tx, Lookup(REMAINING, _find_for_package, (repository, package, now, readers))
+    )
 
 
 def report_user(tx: Transaction, username: str, organization: str | None, now: datetime) -> None:
@@ -126,8 +130,7 @@ def report_user(tx: Transaction, username: str, organization: str | None, now: d
 def report_deleted_owner(tx: Transaction, owned: Iterable[Owner], now: datetime) -> None:
     """Like `report_package`, for packages whose owner rows are deleted by the commit."""
     for row in owned:
-        arguments = (row.repository, row.package, now, HUB)
-        change_notices.add(tx, Lookup(REMAINING, _find_for_package, arguments))
+        report_package(tx, row.repository, row.package, now, HUB)
 
 
 def _find_for_package(

@@ -473,6 +473,14 @@ async def test_a_move_drops_the_operators_publisher_for_a_former_member(scene):
     assert "no publisher" in await scene.job()
 
 
+async def test_removing_a_member_names_the_publisher_of_their_moved_package(scene):
+    await scene.run(ADD)
+    await scene.run("package move hexpm/side acme")
+    removed = await scene.run("org member remove acme olaf")
+    assert "olaf/side" in removed.err
+    assert "keeps working, because it acts for acme" in removed.err
+
+
 async def test_a_move_names_the_fetch_access_that_it_ends(scene):
     await scene.run(ADD)
     await scene.run("package move hexpm/side acme")
