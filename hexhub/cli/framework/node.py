@@ -240,7 +240,9 @@ class Options:
 
 
 def quote_segment(text: str) -> str:
-    """Quote one segment of a path."""
+    """Quote one segment of a path. An empty one would select the route of the whole collection."""
+    if not text:
+        raise Failed("a name is empty, as with an unset variable", ExitCode.USAGE)
     return quote(text, safe="")
 
 

@@ -68,6 +68,13 @@ async def test_transfer_on_a_single_node_states_the_reason(node):
     assert (refused.code, "is the only member of its cluster" in refused.err) == (6, True)
 
 
+async def test_an_empty_name_never_selects_the_whole_collection(node):
+    await node("package", "public", "refuse")
+    for name in ("", "hexpm/"):
+        assert (await node("package", "public", "allow", name)).code == 2
+    assert "are refused" in (await node("package", "public")).out
+
+
 def test_nested_errors_are_named_by_their_path():
     errors = {"a": {"b": "is invalid", "c": {"d": "is missing"}}, "licence": "is unknown"}
     assert error_message({"errors": errors}, 422) == (
