@@ -14,17 +14,19 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import mirror_settings
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.crypto import signing_key
+from hexhub.formats.repository import envelope
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.mirror.client.circuit import FAILURES_MAX
 from hexhub.mirror.client.hub_detection import MISSES_MAX
 from hexhub.mirror.signatures import verification
 from hexhub.sites import repo, repo_mirror
+from scripts.signing_chain import purpose_of
 from tests.hexhub.domain.catalog.stored_advisories import put
 from tests.hexhub.example_config import configured
 from tests.hexhub.formats.advisories.osv_records import advisory
-from tests.hexhub.mirror.release_checks import add_rules, gate, open_world, poll, releases
+from tests.hexhub.mirror.release_checks import NO_ROOTS, add_rules, gate, open_world, poll, releases
 from tests.hexhub.mirror.releases.release_states import MANUAL
-from tests.support.hex_upstream import LISTS
+from tests.support.hex_upstream import LISTS, payload_of
 from tests.support.locks import mix_lock
 from tests.support.source_registry import KEY
 
@@ -102,7 +104,7 @@ async def test_the_same_rule_blocks_a_release_that_the_branch_has_cached(world, 
 async def test_a_block_outlasts_a_restart_without_the_central_hub(world, versions):
     async def after_restart(verdict="passed", **settings):
         url = world.central.hub.url
-        node = await world.start("branch", upstream_repo_url=f"{url}/repo", **settings)
+        node = await world.start("branch", upstream_repo_url=f"{url}/repo", **NO_ROOTS, **settings)
         await world.advance(minutes=5)
         tarball = await node.hub.nobody.get("/repo/tarballs/oak-1.1.0.tar")
         return tarball.status, await gate(node.hub.nobody, "oak", "1.1.0") == {verdict}
@@ -186,6 +188,14 @@ async def cache_and_block(world, path):
     assert (await world.branch.hub.nobody.get(path)).status == 403
 
 
+def serve_below_repo(upstream):
+    """Move the files to a hub's paths, with the single signature that a hub has."""
+    upstream.files = {
+        f"/repo{path}": envelope.seal(payload_of(body), KEY) if purpose_of(path) else body
+        for path, body in upstream.files.items()
+    }
+
+
 async def ignore(_):
     pass
 
@@ -255,7 +265,9 @@ async def test_detecting_a_hub_invalidates_cached_responses(world, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(repo, "_pem_response", missing_key)
         url = world.central.hub.url
-        node = await world.start("new", upstream_repo_url=f"{url}/repo", serving_mode="hot")
+        node = await world.start(
+            "new", upstream_repo_url=f"{url}/repo", serving_mode="hot", **NO_ROOTS
+        )
         assert not await detect(node, MISSES_MAX)
     path, user = "/repo/tarballs/oak-1.1.0.tar", node.hub.nobody
     await add_rules(node, "retired")
@@ -280,8 +292,8 @@ async def test_a_failing_key_request_affects_no_download(world, failure):
         return Response(status=503, headers={"Retry-After": "120"})
 
     upstream = world.upstream
-    upstream.files = {f"/repo{path}": body for path, body in upstream.files.items()}
-    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
+    serve_below_repo(upstream)
+    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo", **NO_ROOTS)
     upstream.outage = fail
     async with asyncio.timeout(10):
         await node.hub.hub.mirror.detection.update()
@@ -294,13 +306,14 @@ async def test_another_registry_at_the_url_of_a_hub_is_not_a_hub(world, monkeypa
     upstream = world.upstream
     if kind == "plain mirror":
         monkeypatch.setattr(verification, "hexpm_key", KEY.public_key)
+        monkeypatch.setitem(NO_ROOTS, "hexhub_upstream_verify", "rsa")
     elif kind == "own key":
         upstream.files["/public_key"] = signing_key.public_key_pem(KEY)
     else:
         upstream.statuses["/repo/public_key"] = 403
-    upstream.files = {f"/repo{path}": body for path, body in upstream.files.items()}
+    serve_below_repo(upstream)
     upstream.statuses["/repo/tarballs/oak-9.0.0.tar"] = 403  # as an object store does
-    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
+    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo", **NO_ROOTS)
     await add_rules(node, "retired")
     path, user = "/repo/tarballs/oak-1.0.0.tar", node.hub.nobody
     assert (await user.get(path)).status == 200
@@ -309,7 +322,7 @@ async def test_another_registry_at_the_url_of_a_hub_is_not_a_hub(world, monkeypa
     upstream.statuses["/repo/packages/oak"] = 403
     await world.advance(hours=2)
     assert (missing, (await user.get(path)).status) == ({"unknown"}, 200)
-    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo")
+    node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo", **NO_ROOTS)
     await world.advance(hours=2)
     assert (await node.hub.nobody.get(path)).status == 200
     node = await world.start("plain", upstream_repo_url=f"{upstream.url}/repo", offline="true")
@@ -404,7 +417,9 @@ async def test_the_procedure_in_the_manual_works_with_a_closed_hub(world, upstre
     settings["UPSTREAM_AUTH_KEY"] = reader.authorization
     done = await world.branch("mirror", "key", central.hub.hub.keys.fingerprint, **settings)
     settings |= dict(re.findall(r"set (\w+)=(\S+)", done.out))
-    branch = await world.start("new", **{name.lower(): each for name, each in settings.items()})
+    branch = await world.start(
+        "new", **NO_ROOTS | {name.lower(): each for name, each in settings.items()}
+    )
     mara = await branch.hub.user("mara")
     assert (await mara.get("/repo/tarballs/oak-1.0.0.tar")).status == 200
     assert (await branch.hub.nobody.get("/repo/tarballs/oak-1.0.0.tar")).status == 404

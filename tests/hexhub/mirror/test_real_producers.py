@@ -24,10 +24,10 @@ async def world(tmp_path):
         yield world
 
 
-async def used(world, *names, **settings):
+async def used(world, *names, route="", **settings):
     node = await world.start("hub", **settings)
     for name in names:
-        assert (await node.hub.nobody.get(f"/packages/{name}")).status == 200
+        assert (await node.hub.nobody.get(f"{route}/packages/{name}")).status == 200
     await poll(node)
     return node
 
@@ -58,19 +58,20 @@ async def test_lists_confirm_a_package_for_less_than_an_hour(world):
 
 
 async def test_revalidation_is_bounded_and_ends_a_week_after_the_last_use(world, monkeypatch):
-    node = await used(world, "pine", "oak")
+    node = await used(world, "pine", "oak", route="/repo")  # which needs no freshness headers
     monkeypatch.setattr(package_refresher, "BATCH_MAX", 1)
 
     async def revalidations(**later):
         await world.advance(**later)
         before = world.upstream.requests.copy()
         await poll(node)
-        return sorted(path for path in world.upstream.requests - before if path not in LISTS)
+        requested = world.upstream.requests - before
+        return sorted(path for path in requested if not path.startswith((*LISTS, "/keys/")))
 
     first, second = await revalidations(days=6), await revalidations(seconds=30)
     assert (len(first), sorted(first + second)) == (1, ["/packages/oak", PINE])
     assert await revalidations(minutes=45) == []
-    await node.hub.nobody.get("/packages/oak")
+    await node.hub.nobody.get("/repo/packages/oak")
     await poll(node)
     assert await revalidations(days=2) + await revalidations(seconds=30) == ["/packages/oak"]
 

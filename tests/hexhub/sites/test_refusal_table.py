@@ -16,7 +16,7 @@ from tests.hexhub.mirror.releases.outages import unavailable
 from tests.hexhub.mirror.releases.release_states import AGPL, VERSION
 from tests.hexhub.packages import package
 from tests.support import hex_upstream
-from tests.support.source_registry import KEY
+from tests.support.hex_upstream import payload_of
 
 pytestmark = pytest.mark.extended
 
@@ -113,7 +113,7 @@ def describe(response, is_entry):
         return str(response.status)
     if not is_entry:
         return "replaced" if b"BLOCKED BY THE HUB" in response.body else "200"
-    entry = wire.decode_package(wire.unseal(response.body, KEY.public_key(), size_max=1 << 20))
+    entry = wire.decode_package(payload_of(response.body))
     if not entry.releases:
         return "replaced"
     is_listed = any(each.version == VERSION for each in entry.releases)

@@ -1,6 +1,7 @@
 """The tables and settings that hub.yaml exports, and those that it omits without a warning."""
 
 from hexhub import schema as s
+from hexhub.domain.core import settings
 
 EXPORTED = {
     s.AcceptedAdvisory: ("accepted_by", "accepted_at"),
@@ -47,6 +48,7 @@ UNREPORTED = {
     "the mirror's cache": (
         s.CachedFile,
         s.CachedFileUse,
+        settings.KEY_LISTS,
         s.DiscardedFill,
         s.FillFailure,
         s.MirrorTransfer,

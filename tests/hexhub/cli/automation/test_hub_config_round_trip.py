@@ -13,6 +13,7 @@ import pytest
 
 from hexhub import schema as s
 from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
+from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.hub_config.config_items import KINDS
 from hexhub.domain.hub_config.table_exports import REPORTED
@@ -164,7 +165,7 @@ def trusted(node):
 
 def written_settings():
     """Return the names that the source passes to `Setting` or `put_once`."""
-    found = {ledger.PREFIX + kind for kind in get_args(ledger.Kind)}
+    found = {settings.KEY_LISTS, *(ledger.PREFIX + kind for kind in get_args(ledger.Kind))}
     for path in (ROOT / "hexhub").rglob("*.py"):
         text = path.read_text()
         if not re.search(r"\bSetting\(name=|\bput_once\b", text):
@@ -176,8 +177,9 @@ def written_settings():
                 names = [ast.unparse(each.value) for each in call.keywords if each.arg == "name"]
             else:
                 names = words[2:3] if "settings.put_once" in words[:2] else []
-            # The two exceptions only pass on names that are found elsewhere.
-            found |= {eval(each, vars(module)) for each in {*names} - {"name", "PREFIX + kind"}}
+            # These only pass on names or prefixes that are found elsewhere.
+            names = {*names} - {"name", "PREFIX + kind", "row_name(roots)"}
+            found |= {eval(each, vars(module)) for each in names}
     return found
 
 

@@ -105,6 +105,7 @@ NOT_CHANGES = {
     "address_matches.record_batch": "a suspension through the match has a record",
     "publisher_authority.set_first_owner": "its caller records the release or the move",
     "publisher_authority.transfer": "its caller records the transfer",
+    "key_lists.put": "a part of the mirror's cache",
     "retained_access.store_from_backup": "a part of a restore",
     "retained_access.update": "follows the settings",
     "removed_publishers.record": "a part of a change",

@@ -157,10 +157,12 @@ async def test_a_first_install_does_not_wait_for_the_upstream(world, node, prefi
     await world.advance(days=3)
     await mirror_of(node).poller.poll()
     for path in ("packages/oak", "tarballs/oak-1.0.0.tar"):
-        assert (await request(node, f"{prefix}/{path}")).status == 200
-    assert not downloads(world)
+        response = await request(node, f"{prefix}/{path}")
+        assert (response.status, response.headers["X-Cache"]) == (200, "HIT")
+    # The transparent mirror renews the entry's freshness header in the background.
+    assert downloads(world) == ({} if prefix else {"packages/oak": 1})
     world.upstream.retire("oak", "1.0.0")
-    await follow(world, node)
+    await follow(world, node, seconds=31 if prefix else 3600)  # after that renewal
     assert (await releases(node.hub.nobody, ENTRIES[0]))["1.0.0"].retired
 
 

@@ -51,7 +51,7 @@ async def test_it_is_off_by_default(world):
     node = await world.start("hub")
     await run_tasks(node)
     assert (await status(node)).state == "off"
-    assert set(world.upstream.requests) <= {"/names"}
+    assert set(world.upstream.requests) <= {"/names", "/keys/intermediate", "/keys/signing"}
 
 
 async def test_used_packages_come_first_then_the_newest_releases(world, monkeypatch):

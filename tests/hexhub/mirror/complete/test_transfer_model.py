@@ -15,7 +15,7 @@ from tests.hexhub.backup.command_support import SECRET
 from tests.hexhub.mirror.complete.fills import RELEASES, configure, follow
 from tests.hexhub.mirror.read_ahead.walks import mirror_of, output
 from tests.hexhub.mirror.release_checks import add_rules, settle
-from tests.support.source_registry import KEY
+from tests.support.hex_upstream import payload_of
 
 pytestmark = pytest.mark.extended
 
@@ -152,7 +152,7 @@ class Model:
         mirror = mirror_of(self.inside)
         self.inside.hub.clock.advance(2)  # the response cache
         body = await mirror.verified.read(mirror.index.get("versions"))
-        listed = wire.decode_versions(wire.unseal(body, KEY.public_key(), size_max=1 << 20))
+        listed = wire.decode_versions(payload_of(body))
         for each in listed.packages:
             paths = {f"tarballs/{each.name}-{version}.tar" for version in each.versions}
             for path in {f"packages/{each.name}", *paths} - self.lacking:

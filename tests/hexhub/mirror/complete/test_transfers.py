@@ -13,7 +13,7 @@ from hexhub.formats.repository.registry import Severity
 from tests.hexhub.mirror.complete.fills import FILES, RELEASES, configure, filled, follow, offered
 from tests.hexhub.mirror.read_ahead import walks
 from tests.hexhub.mirror.read_ahead.walks import mirror_of, output, request
-from tests.hexhub.mirror.release_checks import gate
+from tests.hexhub.mirror.release_checks import NO_ROOTS, gate
 
 pytestmark = pytest.mark.extended
 
@@ -175,7 +175,9 @@ async def test_a_wrong_key_fails_for_the_lists_alone(world, node):
     (key := world.folder / "other.pem").write_bytes(
         signing_key.public_key_pem(signing_key.generate())
     )
-    other = await world.start("other", hexhub_offline="true", upstream_public_key_file=str(key))
+    other = await world.start(
+        "other", hexhub_offline="true", upstream_public_key_file=str(key), **NO_ROOTS
+    )
     done = await other("mirror", "import", await export(world, node, "full.tar"))
     assert (done.code, done.out.count("has a bad signature")) == (1, 2)
 

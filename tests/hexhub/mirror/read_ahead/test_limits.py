@@ -20,7 +20,7 @@ from tests.hexhub.mirror.read_ahead.walks import (
     request,
     unrequested,
 )
-from tests.hexhub.mirror.release_checks import add_rules
+from tests.hexhub.mirror.release_checks import NO_ROOTS, add_rules
 from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
@@ -125,7 +125,8 @@ async def test_a_corrupt_tarball_is_rejected_and_retried_with_a_backoff(world, n
 @pytest.mark.parametrize("route", ["/repo", ""])
 async def test_nothing_is_read_ahead_from_a_hub(world, node, route):
     url = node.hub.url
-    branch = await world.start("branch", upstream_url=url, upstream_repo_url=url + route)
+    roots = NO_ROOTS if route else {}
+    branch = await world.start("branch", upstream_url=url, upstream_repo_url=url + route, **roots)
     await install(branch, "web-1.0.0")
     await release(world, node, branch)
     await follow(world, node, branch)

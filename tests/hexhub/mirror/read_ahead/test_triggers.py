@@ -87,7 +87,9 @@ async def test_only_the_last_weeks_packages_are_revalidated(world, node):
     world.upstream.requests.clear()
     for _ in range(3):
         await follow(world, node, hours=1)
-    assert world.upstream.requests == {"/names": 3, "/versions": 3}
+    assert world.upstream.requests == dict.fromkeys(
+        ("/names", "/versions", "/keys/intermediate", "/keys/signing"), 3
+    )
 
 
 async def test_polling_ends_when_no_package_is_in_use(world, node):
