@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import yaml
 
-from hexhub.formats.network import time_budgets
+from hexhub.formats.network import package_affinity, time_budgets
 from tests.deploy.fake_nodes import BROWSER, FakeNode
 from tests.deploy.generated_config import proxy_file, traefik_blocks
 from tests.end_to_end.support import balancers
@@ -160,6 +160,7 @@ def assignment(balancer):
 def test_one_node_serves_a_package_until_it_fails(balancer, nodes):
     readers = assignment(balancer)
     assert set(map("".join, readers.values())) == {"a", "b", "c"}
+    assert readers == {name: {package_affinity.preferred(name, "abc")} for name in readers}
     (faulty,) = (node for node in nodes if node.name in readers["oak0"])
     faulty.statuses = {"/repo/packages/oak0": 503, "/repo/tarballs/oak0-1.0.0-rc.1.tar": 500}
     assert faulty.name not in package_readers(balancer, "oak0")

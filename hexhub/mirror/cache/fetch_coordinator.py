@@ -1,7 +1,7 @@
 """Deduplicates upstream requests across the cluster: one member fetches each package.
 
-Rendezvous hashing over the reachable voters selects that member, so no consensus is needed. This
-is only an optimization: if the member does not respond, the others fetch the file themselves.
+`responsible_member` selects it without consensus. This is only an optimization: if the member does
+not respond, the others fetch the file themselves.
 A member that is avoided for the upstream is not selected, and delegates all its own fetches.
 A node waits for as long as the member works through a queue, or reports that an archive advances.
 
@@ -12,7 +12,6 @@ stores. Rows are replicated, and the remaining members copy the content.
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
@@ -32,7 +31,7 @@ from hexhub.errors import HubError, NotFound
 from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.health.member_health import MemberHealth
 from hexhub.health.reports import ESSENTIAL, connection_work, upstream_work
-from hexhub.mirror.cache import peer_channel
+from hexhub.mirror.cache import peer_channel, responsible_member
 from hexhub.mirror.cache.local_records import ReceivedHeaders
 from hexhub.mirror.cache.peer_channel import Channel
 from hexhub.mirror.client.progress import Progress
@@ -316,17 +315,16 @@ class FetchCoordinator:
         return self._members() if is_shared and not SERVING_PEER.get() else ()
 
     def _select(self, members: Sequence[Member], path: str, skip: Collection[str]) -> str | None:
-        subject = path.rpartition("/")[2].partition("-")[0] if "/" in path else path
-        member = _highest_ranked(
-            [each for each in self._usable(members) if each.name not in skip], subject
-        )
+        usable = [each for each in self._usable(members) if each.name not in skip]
+        member = responsible_member.select(members, usable, path)
         return None if member == self._me else member
 
     def is_refresher(self) -> bool:
         """Whether this member refreshes changed packages."""
         if self._is_unreached():  # the others would list files that they cannot fetch
             return False
-        return _highest_ranked(self._usable(self._members()), "versions") == self._me
+        members = self._members()
+        return responsible_member.select(members, self._usable(members), "versions") == self._me
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
         SERVING_PEER.set(True)
@@ -384,13 +382,3 @@ class FetchCoordinator:
             report.cancel()
         for channel in list(self._channels.values()):
             await channel.close()
-
-
-def _highest_ranked(members: Sequence[Member], subject: str) -> str | None:
-    """Select a reachable voter by rendezvous hashing."""
-
-    def rank(name: str) -> bytes:
-        return hashlib.sha256(f"{name} {subject}".encode()).digest()
-
-    names = [each.name for each in members if each.reachable and not each.replica]
-    return max(names, key=rank, default=None)
