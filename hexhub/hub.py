@@ -39,6 +39,7 @@ from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.mirror.sources.sources import Sources
 from hexhub.monitoring.findings.results import Findings
 from hexhub.monitoring.findings.runner import CheckRunner
+from hexhub.runtime.burst import Burst
 from hexhub.runtime.passwords import Passwords
 from hexhub.runtime.retry_after import RetryAfter
 from hexhub.runtime.task_runner import TaskRunner
@@ -278,6 +279,7 @@ class Hub:
     counters: UsageCounters
     download_history: DownloadRecorder
     backlogs: Backlogs
+    burst: Burst
     clocks: ClockSkew | None = None
     """None without other members."""
     sender: Sender

@@ -114,6 +114,7 @@ def _response_head(response: StreamResponse, terms: CacheTerms) -> tuple[bytes, 
     # Split at the name: the client chooses the ID, which may equal another header's value.
     before, name, rest = head.partition(b"\r\nX-Request-Id: ")
     after = rest[rest.index(b"\r") :].replace(b"\r\nDate: " + headers["Date"].encode(), DATE)
+    before = before.replace(b"\r\nX-Cache: MISS", b"\r\nX-Cache: HIT")  # for later requests
     if terms.validated_at is not None:
         before = before.replace(b"\r\nAge: " + headers["Age"].encode(), AGE)
     return before + name, after

@@ -83,6 +83,7 @@ class Dispatcher:
         self.closing = False
         """Whether to close each connection after its response."""
         self.on_cached: OnCached | None = None
+        self.burst = hub.burst
         self._hub = hub
         self._cache = cache
         self._router = router
@@ -175,6 +176,8 @@ class Dispatcher:
     async def _finish(
         self, call: Call, response: StreamResponse, began: float, request_id: str
     ) -> StreamResponse:
+        if begin_sending := getattr(call.request.protocol, "begin_sending", None):
+            begin_sending()
         if not response.prepared:
             if response.status >= 400:
                 await bodies.delay_early_refusal(call.request)

@@ -18,7 +18,8 @@ from hexhub.errors import CannotStart
 from hexhub.http.server import HttpServer
 from hexhub.runtime.local import file_limit
 
-BACKLOG = 1024
+BACKLOG = 4096
+"""A load balancer can open thousands of connections at once. Its health check must not be dropped."""
 ACCEPT_BATCH = 256
 ACCEPT_AGAIN_S = 0.5
 HANDSHAKES_S = 0.5

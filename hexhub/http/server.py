@@ -18,7 +18,7 @@ from aiohttp.web_protocol import RequestHandler, _ErrInfo
 from hexhub.http import client_workarounds, sendfile
 from hexhub.http.cache_admission import OnCached
 from hexhub.http.dispatch import Dispatcher
-from hexhub.http.response_cache import socket_io
+from hexhub.http.response_cache import pending_misses, socket_io
 from hexhub.http.response_cache.framing import Framing
 from hexhub.http.response_cache.lookup import CacheLookup, Hit
 from hexhub.http.response_cache.pending_misses import WAITS_MAX, PendingMiss
@@ -74,6 +74,7 @@ class Connection(RequestHandler):
     __slots__ = (
         "_body",
         "_completed",
+        "_count_misses",
         "_deferred",
         "_fd",
         "_framing",
@@ -102,6 +103,7 @@ class Connection(RequestHandler):
         self._response_cache = cache
         self._handed = handed
         self._pending_misses = server.pending_misses
+        self._count_misses = server.count_misses
         self._miss: PendingMiss | None = None
         self._waiting = b""
         """A request that waits for another connection's miss."""
@@ -135,8 +137,11 @@ class Connection(RequestHandler):
         if self._handed is not None and self._handed.data:
             self.data_received(self._handed.data)
 
-    def data_received(self, data: bytes, waits: int = WAITS_MAX) -> None:
-        """Serve a request from the response cache if possible, or pass the bytes to aiohttp."""
+    def data_received(self, data: bytes, waits: int = WAITS_MAX, until: float = 0.0) -> None:
+        """Serve a request from the response cache if possible, or pass the bytes to aiohttp.
+
+        A request that has already waited may do so `waits` more times, and only `until` that time.
+        """
         cache = self._response_cache
         if cache is not None and data:
             if self._waiting:  # pipelined requests must stay in order
@@ -145,7 +150,7 @@ class Connection(RequestHandler):
             self._idle = False
             if idle and (hit := cache.find(data, self._peer)) and self._send(cache, hit):
                 return
-            if idle and waits and self._share_miss(cache, data, waits):
+            if idle and waits and self._share_miss(cache, data, waits, until):
                 return
             if self._rest is not None and self.transport is not None:
                 # uvloop starts reading after `connection_made`, even if that call paused it.
@@ -161,22 +166,30 @@ class Connection(RequestHandler):
             self._body = self._messages[-1][1]
             self._end_broken_body()
 
-    def _share_miss(self, cache: CacheLookup, data: bytes, waits: int) -> bool:
+    def _share_miss(self, cache: CacheLookup, data: bytes, waits: int, until: float) -> bool:
         """Wait for an identical miss, if there is one. Otherwise, let others wait for this one."""
         if (key := cache.missing(data)) is None:
             return False
         if (pending := self._pending_misses.get(key)) is None:
-            self._miss = PendingMiss(self._pending_misses, key)
+            self._miss = PendingMiss(self._pending_misses, key, self._count_misses)
+            return False
+        now = self._loop.time()
+        if (until := until or now + pending_misses.WAIT_S) <= now:
             return False
         self._waiting = data
-        self._next_keepalive_close_time = self._loop.time() + KEEPALIVE_S
-        pending.wait(partial(self._resume, waits - 1))
+        self._next_keepalive_close_time = now + KEEPALIVE_S
+        pending.wait(partial(self._resume, waits - 1, until), until)
         return True
 
-    def _resume(self, waits: int) -> None:
+    def _resume(self, waits: int, until: float) -> None:
         data, self._waiting = self._waiting, b""
         if data and self.transport is not None and not self.transport.is_closing():
-            self.data_received(data, waits)
+            self.data_received(data, waits, until)
+
+    def begin_sending(self) -> None:
+        """Limit the time for which identical requests wait for this connection's client."""
+        if self._miss is not None:
+            self._miss.begin_sending()
 
     def _finish_miss(self) -> None:
         if self._miss is not None:
@@ -363,6 +376,7 @@ class HttpServer(Server):
         self._response_cache = cache
         self._dispatcher = dispatcher
         self.pending_misses: dict[Hashable, PendingMiss] = {}
+        self.count_misses = dispatcher.burst.count
         self.readers: ReaderStatistics | None = None
         super().__init__(
             dispatcher,

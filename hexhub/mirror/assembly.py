@@ -65,6 +65,7 @@ from hexhub.mirror.toolchains.installs import Installers
 from hexhub.mirror.transfers.cache_import import CacheImport
 from hexhub.mirror.transfers.deferred_lists import DeferredLists
 from hexhub.mirror.transfers.prefetched_files import PrefetchedFiles
+from hexhub.runtime.burst import Burst
 from hexhub.storage import Storage
 from hexhub.storage.caches.memory import SmallBlobs
 
@@ -79,6 +80,7 @@ def build_mirror(
     small: SmallBlobs,
     rules: ActiveRules,
     clock: Clock,
+    burst: Burst,
     folder: Path,
     on_change: Callable[[str], None],
     on_confirmed: Callable[[datetime], None],
@@ -139,6 +141,7 @@ def build_mirror(
         coordinator,
         expiry,
         eviction,
+        burst,
     )
     lag = Lag(
         poller,

@@ -78,6 +78,7 @@ from hexhub.node.wiring.components import (
 )
 from hexhub.node.wiring.local_settings import LocalSettings
 from hexhub.node.wiring.mirrors import MirrorServices, open_mirrors, refetch
+from hexhub.runtime.burst import Burst
 from hexhub.runtime.passwords import Passwords
 from hexhub.runtime.retry_after import RetryAfter
 from hexhub.runtime.telemetry import tracing
@@ -226,6 +227,7 @@ async def open_hub(
         active_rules = ActiveRules(store, now)
         sealing_key = sealed.derive_key(root, "second factors")
         health = MemberHealth(node, clock)
+        burst = Burst(clock)
         services = MirrorServices(
             node=node,
             health=health,
@@ -235,6 +237,7 @@ async def open_hub(
             active_rules=active_rules,
             topics=topics,
             clock=clock,
+            burst=burst,
             folder=config.data_dir / "mirror",
         )
         mirror_settings, mirror, upstreams = open_mirrors(stack, config, services, sealing_key)
@@ -308,7 +311,10 @@ async def open_hub(
             sources=sources,
             jobs=Jobs(store, config.node_name, clock),
             backups=backup_schedule(config, clock),
-            backlogs=Backlogs(node, _backfill(config, files.storage, store, clock), clock.timings),
+            backlogs=Backlogs(
+                node, _backfill(config, files.storage, store, clock, burst), clock.timings
+            ),
+            burst=burst,
             clocks=ClockSkew(node.streams, config.node_name, node.members, now)
             if node.clustered
             else None,
@@ -406,9 +412,11 @@ def _open_docs_search(
     return docs_search
 
 
-def _backfill(config: Config, storage: Storage, store: Store, clock: Clock) -> Backfill | None:
+def _backfill(
+    config: Config, storage: Storage, store: Store, clock: Clock, burst: Burst
+) -> Backfill | None:
     target = backfill_target_of(storage, all_on_replica=config.replica_objects == "all")
-    return create_backfill(target, store, clock) if target else None
+    return create_backfill(target, store, clock, burst) if target else None
 
 
 async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> None:

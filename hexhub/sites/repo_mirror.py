@@ -5,6 +5,8 @@ from __future__ import annotations
 import math
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
 
 from aiohttp.web import Response, StreamResponse
 
@@ -24,6 +26,7 @@ from hexhub.mirror.mirror import Mirror
 from hexhub.mirror.registry.list_poller import CURRENT_FOR
 from hexhub.schema import PUBLIC
 from hexhub.services.repositories import SignedResource
+from hexhub.services.repositories.merged import MergedFile
 from hexhub.storage.backends import layers_of
 
 OCTETS = "application/octet-stream"
@@ -63,7 +66,8 @@ def _etag_suffix(headers: dict[str, str]) -> str:
 async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """`names`, `versions` or `packages/NAME` as the upstream signed it."""
     mirror.transparent_use.record(is_mix=client_workarounds.is_hex(call.user_agent))
-    stamp = _stamp(call, mirror, _name(path), path, headers_path(path), resource_path.SIGNING_KEYS)
+    paths = (path, headers_path(path), resource_path.SIGNING_KEYS)
+    stamp = partial(_stamp, call, mirror, _name(path), *paths)
     with _reading_ahead(call, mirror, path):
         response = await _serve(
             call, mirror, lambda: mirror.relayed(path), scope, FOR_A_MINUTE, stamp
@@ -96,17 +100,30 @@ async def serve_merged(call: Call, mirror: Mirror, path: str, scope: str) -> Str
     merged = registry.merged if mirror.is_public else registry.resigned.of(mirror)
     assert merged is not None
     topic = path.removeprefix("packages/") if "/" in path else ""
-    stamp = _stamp(call, mirror, topic, path, *mirror.verdicts.dependencies(topic, of_package=True))
+
+    def stamp() -> Stamp:
+        others = mirror.verdicts.dependencies(topic, of_package=True)
+        return _stamp(call, mirror, topic, path, *others)
+
+    found: MergedFile
+
+    async def find_package() -> CacheResult:
+        nonlocal found
+        found = await merged.package(_name(path))
+        assert found.copy is not None
+        return found.copy
+
     if path in ("names", "versions"):
-        found = await merged.list(path)
+        before, found = stamp(), await merged.list(path)
+        if (copy := found.copy) is not None:
+            _record_response(call, mirror, copy, before)
     else:
         with _reading_ahead(call, mirror, path):
-            found = await merged.package(_name(path))
+            copy = await _find_cacheable(call, mirror, find_package, stamp)
         call.blocked_releases = found.blocked
     fields = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
-    if found.copy is not None:
-        _record_response(call, mirror, found.copy, stamp)
-        fields = cache_headers(mirror, found.copy, scope, FOR_A_MINUTE)
+    if copy is not None:
+        fields = cache_headers(mirror, copy, scope, FOR_A_MINUTE)
     return serve_signed(call, found.signed, fields)
 
 
@@ -143,7 +160,7 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
         lambda: mirror.tarball(wanted.name, wanted.version),
         scope,
         age,
-        _stamp(call, mirror, wanted.name, path, *mirror.verdicts.dependencies(wanted.name)),
+        lambda: _stamp(call, mirror, wanted.name, path, *mirror.verdicts.dependencies(wanted.name)),
     )
     download_history.record_tarball(
         call, response, mirror.upstream.name, wanted.name, wanted.version, mirrored=True
@@ -175,16 +192,35 @@ async def _serve(
     find: Callable[[], Awaitable[CacheResult]],
     scope: str,
     age: str,
-    stamp: Stamp | None = None,
+    stamp: Callable[[], Stamp] | None = None,
 ) -> StreamResponse:
     """Serve a mirrored file. With a `stamp`, the response may be cached."""
+    if stamp is not None:
+        find = partial(_find_cacheable, call, mirror, find, stamp)
+    return (
+        await mirror.cache.read(find, lambda copy: _serve_blob(call, mirror, copy, scope, age))
+    )[1]
 
-    async def respond(copy: CacheResult) -> StreamResponse:
-        if stamp is not None:
-            _record_response(call, mirror, copy, stamp)
-        return await _serve_blob(call, mirror, copy, scope, age)
 
-    return (await mirror.cache.read(find, respond))[1]
+async def _find_cacheable(
+    call: Call,
+    mirror: Mirror,
+    find: Callable[[], Awaitable[CacheResult]],
+    stamp: Callable[[], Stamp],
+) -> CacheResult:
+    """Find a file, and declare the terms under which its response may be cached.
+
+    A download invalidates the stamp that preceded it. The file is therefore found again, which also
+    applies every change since, and gives a first response exactly the terms of a later one.
+    """
+    before, copy = stamp(), await find()
+    is_miss = copy.state == "miss"
+    # `find` would wait for the upstream again if storage refused the file, or its header is missing.
+    has_expired = copy.deadline is not None and copy.deadline <= call.hub.now()
+    if is_miss and not has_expired and mirror.cached.get(copy.row.path) is not None:
+        before, copy = stamp(), await find()
+    _record_response(call, mirror, copy, before)
+    return replace(copy, state="miss") if is_miss and copy.state == "hit" else copy
 
 
 def has_permanent_files(call: Call) -> bool:

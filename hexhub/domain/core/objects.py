@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator
 from itertools import chain
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 import msgspec
 
@@ -12,6 +12,8 @@ from cluster import Record, View
 from hexhub.schema import (
     CachedFile,
     ExpiredRelease,
+    PrefetchedFile,
+    ProjectLock,
     Release,
     SourceFile,
     SourceRepository,
@@ -65,6 +67,19 @@ def checksums_of(record: Record | None) -> tuple[bytes, ...]:
 def required_checksums(record: Record | None) -> tuple[bytes, ...]:
     """Like `checksums_of`, without the complete mirror's own files, which it can download again."""
     return () if isinstance(record, CachedFile) and record.is_fill else checksums_of(record)
+
+
+def needs_prompt_copies(view: View, table: type[Record], key: tuple[Any, ...]) -> bool:
+    """Whether a change means that someone relies on the copies, so that they must not be deferred.
+
+    That excludes only the files that builds have requested, which can be downloaded again.
+    """
+    if table is CachedFile:
+        if (row := view.get(CachedFile, *key)) is None or row.is_fill:
+            return False
+        # Read-ahead also fetches the releases of uploaded lock files.
+        return row.read_ahead_at is not None or is_irreplaceable(row)
+    return table in REFERENCING_TABLES or table in (PrefetchedFile, ProjectLock)
 
 
 def erasable_checksums(row: Release | StagedRelease | ExpiredRelease) -> tuple[bytes, ...]:

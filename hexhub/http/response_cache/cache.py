@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import math
 from collections import OrderedDict
+from typing import TypeAlias
 
 import msgspec
 
@@ -21,6 +22,8 @@ from hexhub.http.response_cache.socket_io import Body as Body
 BYTES_MAX = 64 * 1024 * 1024
 OVERHEAD = 2048
 """Approximate memory of a cached response besides its body and key."""
+TRIAL_SHARE = 4
+"""Responses on trial can displace the others only from a quarter of the cache."""
 GRANTS_MAX = 20_000
 IDENTITY_SCOPE = "identity"
 """The scope of a public download with a credential. Its grant only names the sender for the download
@@ -77,6 +80,9 @@ class CachedResponse(msgspec.Struct, frozen=True, array_like=True):
     """The release that each hit adds to the download history."""
 
 
+EntryKey: TypeAlias = tuple[bytes, bytes]
+"""Request and variant."""
+
 DATE, AGE = b"\r\nDate: \0", b"\r\nAge: \0"
 
 
@@ -95,20 +101,35 @@ class CacheEntry:
         self.times: list[float] = []
 
     @property
+    def was_hit(self) -> bool:
+        """Whether it was served since it was added, or since `forget_hits`."""
+        return self.refresh_at != -math.inf
+
+    def forget_hits(self) -> None:
+        """The next hit must refresh the entry, so the hit path needs no flag of its own."""
+        self.refresh_at = -math.inf
+
+    @property
     def cost(self) -> int:
         """The approximate memory use of this entry in bytes."""
         return len(self.body) + len(self.response.request) + len(self.response.variant) + OVERHEAD
 
 
 class ResponseCache:
-    """Responses by request and variant, grants by credential and scope. The oldest is evicted first."""
+    """Responses by request and variant, grants by credential and scope.
+
+    A new response is on trial until its turn for eviction, so that files with a single request
+    displace only each other. A response that had a hit since its last turn gets another.
+    """
 
     def __init__(self, counters: ChangeCounters, bytes_max: int = BYTES_MAX) -> None:
         self.counters = counters
-        self.entries: OrderedDict[tuple[bytes, bytes], CacheEntry] = OrderedDict()
+        self.entries: dict[EntryKey, CacheEntry] = {}
+        self._on_trial: OrderedDict[EntryKey, CacheEntry] = OrderedDict()
+        self._proven: OrderedDict[EntryKey, CacheEntry] = OrderedDict()
         self.grants: OrderedDict[tuple[bytes, str], Grant] = OrderedDict()
         self._bytes_max = bytes_max
-        self._bytes = 0
+        self._bytes = self._trial_bytes = 0
 
     def add(self, response: CachedResponse, body: Body, grant: Grant | None) -> bool:
         """Store a response and the grant of its caller. Returns False if it is stale or too large."""
@@ -117,10 +138,12 @@ class ResponseCache:
         if not self.counters.is_current(response.stamp) or cost > self._bytes_max // 8:
             return False
         self.remove(response)
-        self.entries[response.request, response.variant] = entry
+        while self._bytes + cost > self._bytes_max:
+            self._give_turn()
+        key = response.request, response.variant
+        self.entries[key] = self._on_trial[key] = entry
         self._bytes += cost
-        while self._bytes > self._bytes_max:
-            self._bytes -= self.entries.popitem(last=False)[1].cost
+        self._trial_bytes += cost
         if grant is not None:
             self.grants[grant.credential, grant.scope] = grant
             if len(self.grants) > GRANTS_MAX:
@@ -129,9 +152,25 @@ class ResponseCache:
 
     def remove(self, response: CachedResponse) -> None:
         """Evict a response from the cache, if it is present."""
-        entry = self.entries.pop((response.request, response.variant), None)
-        if entry is not None:
+        key = response.request, response.variant
+        if (entry := self.entries.pop(key, None)) is not None:
             self._bytes -= entry.cost
+            self._dequeue(key)
+
+    def _give_turn(self) -> None:
+        """Evict the next response, unless it had a hit."""
+        is_trial_full = self._trial_bytes > self._bytes_max // TRIAL_SHARE
+        key, entry = next(iter((self._on_trial if is_trial_full else self._proven).items()))
+        if entry.was_hit:
+            entry.forget_hits()
+            self._dequeue(key)
+            self._proven[key] = entry
+        else:
+            self.remove(entry.response)
+
+    def _dequeue(self, key: EntryKey) -> None:
+        if self._proven.pop(key, None) is None:
+            self._trial_bytes -= self._on_trial.pop(key).cost
 
 
 def etag_matches(tags: str, etag: str) -> bool:

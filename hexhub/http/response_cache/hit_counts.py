@@ -52,7 +52,7 @@ def count_response(call: Call, response: StreamResponse) -> CounterKey:
         size = (response.content_length or 0) if response.status == 200 else 0
         _count_mirrored_download(hub, state, package, 0 if call.was_read_ahead else size, 1)
         download = package, str(size)
-    return key and (*mirrored_key(key[1], state), *download)
+    return key and (*key, *download)
 
 
 def count(hub: Hub, hits: Mapping[CounterKey, int]) -> None:

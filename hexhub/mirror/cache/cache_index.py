@@ -117,12 +117,16 @@ class CacheIndex:
 
     def invalidate(self, path: str) -> None:
         """Invalidate the responses and other values derived from a file."""
-        self.changes += 1
         self.on_change(self.key(path))
-        for watcher in self.watchers:
-            watcher(path)
         if path.startswith("tarballs/"):  # `tarballs/NAME` stands for all of a package's
             self.on_change(self.key(path.partition("-")[0]))
+        self._notify_watchers(path)
+
+    def _notify_watchers(self, path: str) -> None:
+        """Enough for a step toward the table that leaves the visible row as it is."""
+        self.changes += 1
+        for watcher in self.watchers:
+            watcher(path)
 
     def add_marks(self, rows: Iterable[CachedFile]) -> None:
         """Note the removed and the failing paths. `CacheTotals` passes every row after a start."""
@@ -155,7 +159,9 @@ class CacheIndex:
                 keys.update(row.path for row in rows if row and row.read_ahead_at is not None)
         paths = [path for key in keys if (path := self.path_of(key)) is not None]
         for path in paths:
-            self.invalidate(path)
+            # A pending row hides the table's. `_written` invalidates it if the two then differ.
+            is_hidden = path in self._waiting and self.key(path) not in used
+            (self._notify_watchers if is_hidden else self.invalidate)(path)
         if not paths:
             return
         with self._store.view() as view:
@@ -276,13 +282,16 @@ class CacheIndex:
 
     def put(self, row: CachedFile, replaces: CachedFile | None = None) -> None:
         """Add a file whose bytes are in storage, unless a newer one arrived since `replaces`."""
-        self.end_store(row)
+        if is_visible := self.is_storing(row):
+            self._arriving.pop(row.path)[1].set()
         current = self.get_any(row.path)
         if replaces is None and current is not None and not self.is_usable(current):
             replaces = current
         checksum = replaces.checksum if replaces else None
         if not cached_files.is_outdated(row, current, checksum):
-            self._write(row.path, RowChange(row, checksum))
+            self._write(row.path, RowChange(row, checksum), is_visible=is_visible)
+        elif is_visible:
+            self.invalidate(row.path)
 
     def begin_store(self, row: CachedFile) -> None:
         """Serve a file from memory until `put` reports that it is stored."""
@@ -310,8 +319,8 @@ class CacheIndex:
             self._arriving.pop(path)[1].set()
 
     def end_store(self, row: CachedFile) -> None:
-        """Stop serving a row from memory after its storage write succeeded or failed."""
-        if row.path in self._arriving and self._arriving[row.path][0] is row:
+        """Stop serving a row from memory after its storage write failed."""
+        if self.is_storing(row):
             self._release_waiters(row.path)
 
     def drop(self, path: str) -> None:
@@ -352,8 +361,9 @@ class CacheIndex:
         self._uses[key] = CachedFileUse(path=key, used_at=now)
         self._note_use(key)
 
-    def _write(self, path: str, change: RowChange) -> None:
-        self.invalidate(path)
+    def _write(self, path: str, change: RowChange, *, is_visible: bool = False) -> None:
+        """`is_visible` means that lookups already return the new row."""
+        (self._notify_watchers if is_visible else self.invalidate)(path)
         if len(self._waiting) >= WAITING_MAX:
             # Bound memory during a long write outage. A dropped file is fetched again.
             oldest = next(iter(self._waiting))
@@ -459,6 +469,7 @@ class CacheIndex:
     async def _write_rows(self, batch: dict[str, RowChange]) -> None:
         if batch:
             await self._store.transact(cached_files.write, self.upstream, batch)
+            self._store.notify_subscribers()  # while these rows are still pending
         for path, change in batch.items():
             self._written(path, change.row)
 

@@ -35,6 +35,7 @@ from hexhub.mirror.read_ahead.suspension import Suspension
 from hexhub.mirror.read_ahead.toolchains import ToolchainReadAhead
 from hexhub.mirror.read_ahead.walk import Walk
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S, ListPoller
+from hexhub.runtime.burst import Burst
 from hexhub.runtime.task_runner import Task, for_each
 
 REPEAT_AFTER = timedelta(days=1)
@@ -73,7 +74,9 @@ class ReadAhead:
         coordinator: Coordinator,
         expiry: Expiry,
         eviction: Eviction,
+        burst: Burst,
     ) -> None:
+        self._burst = burst
         self._index = index
         self._usage = usage
         self._poller = poller
@@ -103,10 +106,15 @@ class ReadAhead:
         elif self._poller.is_followed and path.startswith((ENTRIES, TARBALLS)):
             self._changed.add(group_of(path)[1])
 
+    @property
+    def _can_walk(self) -> bool:
+        """After a burst, the periodic walk covers its packages."""
+        return not self._burst.is_active and self._queue.can_read_ahead
+
     def follow(self, name: str, *, with_tarballs: bool) -> None:
         """Start a walk from an entry that a client has requested for the first time."""
         walks = self.client_walks
-        if name not in walks and len(walks) < CLIENT_WALKS_MAX and self._queue.can_read_ahead:
+        if name not in walks and len(walks) < CLIENT_WALKS_MAX and self._can_walk:
             walk = Walk(self.steps, {}, with_tarballs=with_tarballs, only_new=True)
             # The walk outlasts the request, and must not share its trace or log fields.
             walks[name] = asyncio.create_task(walk.run(name, [ANY]), context=Context())
@@ -197,7 +205,7 @@ class ReadAhead:
         self, results: MutableMapping[Step, Result], name: str, *, must_select: bool
     ) -> None:
         """With `must_select`, walk through the cached files even if no download is possible."""
-        if not (must_select or self._queue.can_read_ahead):
+        if not (must_select or self._can_walk):
             return
         rules, versions = self._rules.changes, self._usage.versions(name)
         walk = Walk(self.steps, results, with_tarballs=True)

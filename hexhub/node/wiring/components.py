@@ -27,6 +27,7 @@ from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.configuration.s3_url import S3Url
+from hexhub.runtime.burst import Burst
 from hexhub.runtime.local.backup_volume import BackupVolume
 from hexhub.runtime.outbound.http_client import Client
 from hexhub.services.oidc.openid import Issuers
@@ -39,7 +40,7 @@ from hexhub.storage.caches.hybrid import HybridStorage
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.caches.replica_cache import ReplicaCache
-from hexhub.storage.copying.backfill import Backfill
+from hexhub.storage.copying.backfill import Backfill, Deferral
 from hexhub.storage.disk.disk_reserve import DiskReserve
 from hexhub.storage.disk.local import MARKERS, LocalStorage
 from hexhub.storage.member_backends import MemberBucket, MemberDisk
@@ -253,7 +254,7 @@ def _may_sweep_bucket(node: Node, applied: int) -> bool:
 
 
 def create_backfill(
-    storage: PeerStorage | ReplicaBucketStorage, store: Store, clock: Clock
+    storage: PeerStorage | ReplicaBucketStorage, store: Store, clock: Clock, burst: Burst
 ) -> Backfill:
     """Create the backfill that fetches missing objects from peers or the bucket."""
     return Backfill(
@@ -263,6 +264,7 @@ def create_backfill(
         objects.required_checksums,
         partial(table_scans.referenced_objects, settle_s=0, of=objects.required_checksums),
         clock,
+        Deferral(burst, objects.needs_prompt_copies),
     )
 
 

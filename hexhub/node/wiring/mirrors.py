@@ -32,6 +32,7 @@ from hexhub.mirror.signatures.trust import (
 )
 from hexhub.mirror.sources.sources import Sources
 from hexhub.mirror.upstream_trust import UpstreamTrust
+from hexhub.runtime.burst import Burst
 from hexhub.schema import PUBLIC, CachedFile
 from hexhub.storage import Storage
 from hexhub.storage.backends import layers_of
@@ -51,6 +52,7 @@ class MirrorServices:
     active_rules: ActiveRules
     topics: TopicCounters
     clock: Clock
+    burst: Burst
     folder: Path
 
     def open_upstream(self, settings: UpstreamSettings) -> Upstream:
@@ -91,6 +93,7 @@ class MirrorServices:
             small=self.small_blobs,
             rules=self.active_rules,
             clock=self.clock,
+            burst=self.burst,
             folder=self.folder,
             on_change=self.topics.file_changed,
             on_confirmed=renew_responses if name == PUBLIC else lambda as_of: None,

@@ -2,7 +2,8 @@
 
 A node compares its tables with its disk at startup, every ten minutes and after a snapshot. Four
 batches of 64 objects run at a time, each with one request and one journal sync. Copies stop at the
-disk reserve. The complete mirror's own files are not part of this backlog; see `fill_objects`.
+disk reserve, and those of mirrored files yield to a burst of builds.
+The complete mirror's own files are not part of this backlog; see `fill_objects`.
 """
 
 from __future__ import annotations
@@ -10,13 +11,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
 
 import msgspec
 import structlog
 
-from cluster import Change, ClusterError, Record, Store
+from cluster import Change, ClusterError, Record, Store, View
 from hexhub.clock import Clock
 from hexhub.errors import HubError, StorageFull
+from hexhub.runtime.burst import Burst
 from hexhub.runtime.task_runner import Task
 from hexhub.storage.backends import fetches_on_demand
 from hexhub.storage.caches.replica_bucket import ReplicaBucketStorage
@@ -31,6 +35,16 @@ FULL_SCAN_INTERVAL_S = 600.0
 """Interval of the full comparison, which detects objects that were lost locally."""
 BARRIER_S = 1.0
 """How long a count waits for the newest entries. Without them, it covers an older log index."""
+DEFERRED_MAX_S = 30.0
+"""Half of the minute within which a mirrored file reaches every member. The copies need the rest."""
+
+
+@dataclass(frozen=True, slots=True)
+class Deferral:
+    """Copies wait for a `burst`, until a changed row `is_urgent`, or the backlog is requested."""
+
+    burst: Burst
+    is_urgent: Callable[[View, type[Record], tuple[Any, ...]], bool]
 
 
 class Backlog(msgspec.Struct, frozen=True, kw_only=True):
@@ -66,7 +80,9 @@ class Backfill:
         of: Callable[[Record | None], tuple[bytes, ...]],
         list_referenced: Callable[[Store], Awaitable[Iterable[bytes]]],
         clock: Clock,
+        deferral: Deferral | None = None,
     ) -> None:
+        self._deferral, self._urgent = deferral, asyncio.Event()
         self._clock = clock
         self.storage = storage
         self._store = store
@@ -99,6 +115,10 @@ class Backfill:
             self._queue.wake.set()
             return
         carried = [(kind, key) for kind, key in change.keys if kind in self._tables]
+        if (deferral := self._deferral) and not self._urgent.is_set():
+            with self._store.view() as view:
+                if any(deferral.is_urgent(view, *each) for each in change.keys):
+                    self._urgent.set()
         if not carried:
             return
         if fetches_on_demand(self.storage):
@@ -118,6 +138,7 @@ class Backfill:
 
     async def backlog(self) -> Backlog:
         """Count the objects that this node is missing now, without waiting for a scan."""
+        self._urgent.set()  # a membership change waits for the result to reach zero
         applied = self._store.applied
         # An entry is applied before its change is delivered. The barrier returns after both.
         with suppress(ClusterError, TimeoutError):
@@ -158,7 +179,13 @@ class Backfill:
             initial_delay_s=0,
             wake=self._queue.wake,
             debounce_s=SETTLE_S,
+            wait_until_ready=self._yield_to_burst,
         )
+
+    async def _yield_to_burst(self) -> None:
+        if self._deferral is not None and self._queue.known:
+            await self._deferral.burst.wait(DEFERRED_MAX_S, self._urgent)
+        self._urgent.clear()
 
     async def _step(self) -> None:
         try:

@@ -156,3 +156,30 @@ async def test_a_request_stops_waiting_for_a_slow_miss(tmp_path, servers, handle
                 handler.resumed.set()
                 assert (await second.read_response()).status == 404
                 assert cause != "pipelining" or (await second.read_response()).status == 200
+
+
+async def test_a_client_that_does_not_read_delays_nobody(tmp_path, servers, handler):
+    path = "/tarballs/acorn-1.0.0.tar"
+    async with hubs.running(tmp_path) as hub:
+        mara = await hub.user("mara")
+        body = tarball("acorn", "1.0.0", {"a": random.Random(1).randbytes(4 << 20)})
+        await mara.publish(body)
+        await warm(hub, "/names")
+        slow, theirs = socket.socketpair()
+        with slow:
+            slow.sendall(request(path))
+            await asyncio.get_running_loop().connect_accepted_socket(servers[0], theirs)
+            await eventually(lambda: handler.callers)
+            async with connected(servers[0], request(path)) as (second, _):
+                await eventually(lambda: waiting(servers[0]) == 1)
+                handler.resumed.set()
+                assert (await second.read_response()).body == body
+
+
+async def test_a_second_wait_has_the_deadline_of_the_first():
+    loop, resumed = asyncio.get_running_loop(), asyncio.Event()
+    miss = pending_misses.PendingMiss(pending := {}, "key", (changes := []).append)
+    miss.wait(lambda: None, loop.time() + 600)
+    miss.wait(resumed.set, loop.time())
+    await asyncio.wait_for(resumed.wait(), 30)
+    assert (pending, changes) == ({}, [1, 1, 1, -3])

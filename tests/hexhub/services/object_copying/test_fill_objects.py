@@ -13,6 +13,7 @@ from hexhub.actions.cluster_membership import cluster_changes, cluster_safety
 from hexhub.derived import table_scans
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.node.wiring import components
+from hexhub.runtime.burst import Burst
 from hexhub.schema import CachedFile
 from hexhub.services.object_copying import fill_objects
 from hexhub.services.object_copying.fill_objects import LOST_AFTER_S, FillObjects
@@ -51,7 +52,7 @@ async def member(hub, tmp_path):
             members=here.members,
             voters=lambda: [each for each in here.members() if not each.replica],
         )
-        backfill = components.create_backfill(here.storage, store, here.clock)
+        backfill = components.create_backfill(here.storage, store, here.clock, Burst(here.clock))
         may_discard = Mock(return_value=True)
         unavailable = set()
         fill = FillObjects(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -16,9 +17,11 @@ from cluster import Node, NodeSettings, Store, Transaction
 from hexhub.derived import table_scans
 from hexhub.derived.hosted_objects import HostedObjects
 from hexhub.domain.core import objects
+from hexhub.domain.operations import cached_files
 from hexhub.errors import StorageFull
+from hexhub.runtime import burst
 from hexhub.runtime.task_runner import TaskRunner
-from hexhub.schema import CachedFile, schema
+from hexhub.schema import CachedFile, CachedFileUse, ProjectLock, Release, StagedRelease, schema
 from hexhub.storage.copying import backfill
 from hexhub.storage.copying.backfill import Backfill, Backlog
 from hexhub.storage.disk import disk_reserve
@@ -30,10 +33,17 @@ CONTENT = b"an object"
 NAME = hashlib.sha256(CONTENT).digest()
 
 
-def _point(tx: Transaction, checksum: bytes) -> None:
+def _point(tx: Transaction, checksum: bytes, read_ahead_at=None) -> None:
     then = datetime(2026, 1, 1, tzinfo=UTC)
     tx.put(
-        CachedFile(path=checksum.hex(), checksum=checksum, size=1, upstream="u", fetched_at=then)
+        CachedFile(
+            path=checksum.hex(),
+            checksum=checksum,
+            size=1,
+            upstream="u",
+            fetched_at=then,
+            read_ahead_at=read_ahead_at,
+        )
     )
 
 
@@ -105,7 +115,47 @@ async def test_continuous_writes_do_not_postpone_the_full_comparison(tmp_path):
         assert two.holds(NAME)
 
 
-def _backfill(node: StorageNode, store: Store) -> Backfill:
+@pytest.mark.parametrize("cause", ["limit", "end", "backlog", "prefetch", "read-ahead"])
+async def test_copies_of_mirrored_files_yield_to_a_burst(tmp_path, cause):
+    async with storage_nodes(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+        load = burst.Burst(two.clock)
+        work = _backfill(two, store, backfill.Deferral(load, objects.needs_prompt_copies))
+        task = work.task()
+        await task.step()
+        load.count(burst.REQUESTS_MIN)
+        await one.storage.keep(one.spooled(CONTENT))
+        await store.transact(_point, NAME)
+        store.notify_subscribers()
+        waiting = asyncio.create_task(task.wait_until_ready())
+        assert not (await asyncio.wait([waiting], timeout=0.05))[0]
+
+        if cause == "limit":
+            two.clock.advance(backfill.DEFERRED_MAX_S)
+        elif cause == "end":
+            load.count(-burst.REQUESTS_MIN)
+            two.clock.advance(burst.LASTS_S)
+        elif cause == "backlog":
+            assert (await work.backlog()).missing == 1
+        elif cause == "prefetch":
+            await store.transact(_mark_prefetched)
+        else:
+            await store.transact(_point, NAME, datetime(2026, 1, 1, tzinfo=UTC))
+        await asyncio.wait_for(waiting, backfill.DEFERRED_MAX_S / 2)
+        await task.step()
+        assert two.holds(NAME)
+
+
+def test_hosted_releases_and_lock_files_need_prompt_copies():
+    tables = (Release, StagedRelease, ProjectLock, CachedFileUse)
+    found = [objects.needs_prompt_copies(None, each, ()) for each in tables]
+    assert found == [True, True, True, False]
+
+
+def _mark_prefetched(tx: Transaction) -> None:
+    cached_files.mark_prefetched(tx, "hexpm", ["tarballs/pine-1.0.0.tar"])
+
+
+def _backfill(node: StorageNode, store: Store, deferral=None) -> Backfill:
     referenced = partial(table_scans.referenced_objects, settle_s=0)
     return Backfill(
         node.storage,
@@ -114,6 +164,7 @@ def _backfill(node: StorageNode, store: Store) -> Backfill:
         objects.checksums_of,
         referenced,
         node.clock,
+        deferral,
     )
 
 
