@@ -32,11 +32,14 @@ from bench.mirror.installs import Project
 from bench.support import nginx, nodes, tables, upstream_files
 from bench.support.upstream_files import VERSION
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S
+from hexhub.runtime import burst
 from tests.support import generated_upstream
 
 CONNECTIONS = 32
 TARGETS = {1: 3.0, 3: 8.0}
 """CPU time by number of nodes, as a multiple of the bare proxy's."""
+DEFERRED_S = burst.LASTS_S + 1
+"""Copies begin only after a burst, so a server can seem to have finished before that."""
 IDLE_S = 30
 SETTLED_S = 0.02
 """A server that exceeds its idle rate by less than this in a second has finished its writes."""
@@ -66,6 +69,7 @@ class Server:
         """Install the projects simultaneously, and record the time and the CPU time per file."""
         before, began = self.cpu_s(), time.monotonic()
         self.seconds.append(uvloop.run(self.install(projects, files)))
+        time.sleep(DEFERRED_S if self.pids else 0)
         while self.pids:
             recent = self.cpu_s()
             time.sleep(1)

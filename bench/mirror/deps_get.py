@@ -9,6 +9,7 @@ run behind the generated HAProxy file. nginx verifies nothing. One caches for an
 the old versions after new releases. The other revalidates entries after two minutes, like the hub.
 At least 130 s pass before the cached install, and between the new releases and their install.
 
+For the rows "lock file uploaded", the hubs received a project's lock file before its first install.
 The complete mirror is one node whose clock advanced by a day after the fill. Its upstream lists only
 the projects' packages. The second table has its first installs, beside those of a warm nginx.
 
@@ -21,6 +22,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import itertools
+import json
 import os
 import random
 import shutil
@@ -35,6 +37,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
 from statistics import median
+from urllib.request import Request, urlopen
 
 from bench.mirror import complete, repeated_requests
 from bench.mirror.cached_installs import cpu_us
@@ -51,6 +54,7 @@ from tests.support.shared_clock import SharedClock
 COMMANDS = {"mix": "deps.get", "rebar3": "get-deps"}
 INSTALLED = {"mix": "deps/{0}/mix.exs", "rebar3": "_build/default/lib/{0}/src/{0}.app.src"}
 FIRST, CACHED, UPDATED = "first install", "cached", "new releases"
+UPLOADED = "lock file uploaded"
 REPLICATION_S = 0.3
 """A hub's background writes must not delay the next run."""
 CLOCK_STEPS = (timedelta(days=1), *[timedelta(minutes=5)] * 3)
@@ -193,6 +197,18 @@ def start_complete_mirror(stack: ExitStack, folder: Path, origin: Server) -> Ser
     return server
 
 
+def upload_locks(hub: Deployment, projects: Sequence[Project]) -> None:
+    """Store the projects' lock files, and wait until the hub has cached their releases."""
+    node = hub.nodes[0]
+    headers = {"Authorization": node.key(), "User-Agent": "bench", "Accept": "application/json"}
+    node.run("org", "create", "acme", "--admin", "bench")
+    for number, project in enumerate(projects):
+        path, lock = f"/api/orgs/acme/projects/app{number}", project.sources()["mix.lock"].encode()
+        urlopen(Request(f"{node.url}{path}/lock", lock, headers, method="PUT")).close()
+        while not json.loads(node.get(path, headers))["ready_for_outage"]:
+            time.sleep(1)
+
+
 def label_of(client: str, locked: bool, delay_ms: int) -> str:
     """Return the name of a case in the tables."""
     return f"{client}, {'lock file' if locked else 'no lock file'}, {delay_ms} ms"
@@ -273,13 +289,18 @@ def main() -> None:
     if not cases:
         parser.error("no case matches --only")
     projects = [project for project, _ in cases]
+    uploaded = {
+        Project(f"up{number}", "mix", key, locked=True, complete=True): delay_ms
+        for number, (project, delay_ms) in enumerate(cases)
+        if project.client == "mix" and project.locked
+    }
     warm_mix, warm_rebar3 = (
         Project(f"warm{client}", client, key, locked=True, complete=True) for client in COMMANDS
     )
 
     def files_of(current: Iterable[Project]) -> tuple[dict[str, bytes], dict[str, bytes]]:
         """The files of the large upstream, and of the complete mirror's."""
-        listed = [warm_rebar3, *current]
+        listed = [warm_rebar3, *current, *uploaded]
         return upstream_files([warm_mix, *listed], key), upstream_files(listed, key, others=0)
 
     with ExitStack() as stack:
@@ -294,6 +315,9 @@ def main() -> None:
             asyncio.run(repeated_requests.download(server.url, warm_rebar3))
         due: dict[Project, float] = {}
         times = measure(FIRST, cases, servers, due, options.pause_s)
+        for hub in filter(None, (each.hub for each in servers)):
+            upload_locks(hub, list(uploaded))
+        times |= measure(UPLOADED, list(uploaded.items()), servers, due, options.pause_s)
         times |= measure(CACHED, cases, servers, due, options.pause_s)
         updates = {project: project.updated() for project in projects}
         for server, old, new in zip(

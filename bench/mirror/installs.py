@@ -100,6 +100,7 @@ class Deployment:
         self.nodes: list[BenchNode] = []
         self.url = ""
         self.program: Sequence[str] = nodes.SERVE
+        self.has_affinity = True
         self._folder = folder
         self._files = files
         self._delay_s = upstream.configure()["delay_s"]
@@ -123,6 +124,8 @@ class Deployment:
         if len(self.nodes) > 1:
             addresses = (f"--node=127.0.0.1:{node.port}" for node in self.nodes)
             config = self.nodes[0].run("gen-config", "haproxy", *addresses)
+            if not self.has_affinity:
+                config = "\n".join(each for each in config.splitlines() if "use-server" not in each)
             shutil.rmtree(self._folder / "haproxy", ignore_errors=True)
             running = balancers.running("haproxy", config, self._folder / "haproxy")
             self.url = f"http://127.0.0.1:{self._stack.enter_context(running).port}"

@@ -98,10 +98,11 @@ def main() -> None:
     rows, missed = [], []
     for request, target in TARGETS.items():
         ratio = median(three / one for one, three in samples[request])
-        rows.append((f"{request} request", f"{ratio:.1f}"))
+        costs = (f"{median(each) / 1000:.2f}" for each in zip(*samples[request], strict=True))
+        rows.append((f"{request} request", *costs, f"{ratio:.1f}"))
         if target and ratio > target:
             missed.append(request)
-    tables.show(("CPU time per file", "three nodes, times one node"), rows)
+    tables.show(("CPU ms per file", "one node", "three nodes", "three nodes, times one node"), rows)
     if missed:
         sys.exit(f"missed: the {' and '.join(missed)} request")
 

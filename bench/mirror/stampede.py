@@ -1,19 +1,23 @@
 """Benchmark a burst of CI builds on a cold cache, beside nginx's cache.
 
     python -m bench.mirror.stampede [--builds 250] [--projects 20] [--delay-ms 100] [--checkout DIR]
+                                    [--no-affinity] [--s3] [--outage]
 
 All builds start together. Each requests its project's 100 registry files on 32 connections, and
 then 100 tarballs of 20 KB on 8, as Hex 2.6 does. Three nodes with default settings run behind the
 generated HAProxy file. `--checkout` runs the nodes from another checkout, to compare releases.
+`--outage` repeats each project's build a minute later, without the upstream and without one member.
 
-Needs nginx, haproxy and 17,000 open files, and takes about three minutes. Exits with 1 if a build
-fails on the hub, HAProxy marks a node down, or the upstream receives a second request for a file.
+Needs nginx, haproxy and 17,000 open files, and takes about a minute. Exits with 1 if a build fails
+on the hub. With the default load and setup, so does a node that HAProxy marks down, a second
+upstream request for a file, or a missed target.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import random
 import re
 import resource
 import shutil
@@ -31,8 +35,9 @@ from urllib.parse import urlsplit
 import uvloop
 
 from bench.mirror.cold_miss import caching_nginx
-from bench.mirror.installs import HEX_TIMEOUT_S, Deployment, Project
-from bench.support import tables, upstream_files
+from bench.mirror.installs import HANGING_S, HEX_TIMEOUT_S, Deployment, Project
+from bench.support import services, tables, upstream_files
+from bench.support.nodes import BenchNode
 from bench.support.upstream_files import VERSION
 from hexhub.formats.crypto import signing_key
 from tests.support import generated_upstream
@@ -43,6 +48,10 @@ STAGES = (("/packages/{}", 32), (f"/tarballs/{{}}-{VERSION}.tar", 8))
 """The paths of a build, with Hex's number of connections for them."""
 ATTEMPTS = 3
 OK = "200"
+RATIO_MAX = 3.5
+"""The slowest build, times nginx's. The goal is 3; the rest allows for noise."""
+HANDLER_RUNS_MAX = 1.05
+COPIED_AFTER_S = 60
 
 
 class Connection:
@@ -159,12 +168,33 @@ async def burst(
     )
 
 
+def count_handler_runs(node: BenchNode) -> int:
+    """Count the downloads that the response cache has not served."""
+    text = node.get("/metrics").decode()
+
+    def total(pattern: str) -> float:
+        return sum(map(float, re.findall(rf"^hexhub_{pattern}.* (\S+)$", text, re.MULTILINE)))
+
+    requests = total(r'http_requests_total\{.*route="/repo/(?:packages|tarballs)/')
+    return round(requests - total(r'response_cache_requests_total\{result="hit"'))
+
+
+def survive_outage(hub: Deployment, key: str, projects: Sequence[Project]) -> Counter[str]:
+    """Return the failed builds after the loss of the upstream and of a random member."""
+    time.sleep(COPIED_AFTER_S)
+    hub.upstream.configure(delay_s=HANGING_S)
+    random.choice(hub.nodes).process.kill()
+    return uvloop.run(burst(f"{hub.url}/repo", key, projects, (), hub.upstream)).failures
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--builds", type=int, default=250)
     parser.add_argument("--projects", type=int, default=20)
     parser.add_argument("--delay-ms", type=int, default=100)
     parser.add_argument("--checkout", type=Path)
+    for flag in ("--no-affinity", "--s3", "--outage"):
+        parser.add_argument(flag, action="store_true")
     options = parser.parse_args()
     if missing := [each for each in ("nginx", "haproxy") if not shutil.which(each)]:
         sys.exit(f"not installed: {', '.join(missing)}")
@@ -193,27 +223,51 @@ def main() -> None:
         settings = {"UPSTREAM_PUBLIC_KEY_FILE": str(folder / "upstream.pem")}
         if options.checkout:
             settings |= {"PYTHONPATH": str(options.checkout.absolute()), "PYTHONSAFEPATH": "1"}
+        if options.s3:
+            settings |= stack.enter_context(services.minio(folder / "minio"))
+            settings |= {"STORAGE_TYPE": "s3"}
         upstream = stack.enter_context(generated_upstream.serving_files(files, delay_s=delay_s))
         hub = Deployment(folder / "hub", 3, upstream, files, settings)
+        hub.has_affinity = not options.no_affinity
         stack.callback(hub.stop)
         hub.start()
         urls, api_key = [node.url for node in hub.nodes], hub.nodes[0].key()
+        cpu_s = -hub.cpu_s()
         result = uvloop.run(burst(f"{hub.url}/repo", api_key, builds, urls, upstream))
+        cpu_s += hub.cpu_s()
+        runs = sum(map(count_handler_runs, hub.nodes)) / count
         log = (folder / "hub/haproxy/log").read_text()
         down = len(set(re.findall(r"Server \w+/(\w+) is DOWN", log)))
+        lost = survive_outage(hub, api_key, projects) if options.outage else Counter[str]()
     head = ("failed builds", "median build, s", "slowest build, s", "upstream requests per file")
     tables.show(
-        ("server", *head, "slowest health check, s", "nodes marked down"),
+        (
+            "server",
+            *head,
+            "slowest health check, s",
+            "nodes marked down",
+            "handler runs per file",
+            "nodes' CPU, s",
+        ),
         [
-            ("nginx `proxy_cache`", *baseline.cells(count), ""),
-            (hub.title, *result.cells(count), down),
+            ("nginx `proxy_cache`", *baseline.cells(count), "", "", ""),
+            (hub.title, *result.cells(count), down, f"{runs:.2f}", f"{cpu_s:.1f}"),
         ],
     )
-    if result.failures or down or result.requests > count:
-        sys.exit(
-            f"missed: {result.failures.total()} failed builds, {down} nodes marked down, "
-            f"{result.requests} upstream requests for {count} files"
-        )
+    ratio = max(result.seconds) / max(baseline.seconds)
+    missed = {
+        f"{result.failures.total()} failed builds": bool(result.failures),
+        f"{lost.total()} failed builds in the outage": bool(lost),
+    }
+    if vars(options) | {"outage": False, "checkout": None} == vars(parser.parse_args([])):
+        missed |= {
+            f"{down} nodes marked down": down > 0,
+            f"{result.requests} upstream requests for {count} files": result.requests > count,
+            f"{ratio:.1f} times nginx": ratio > RATIO_MAX,
+            f"{runs:.2f} handler runs per file": runs > HANDLER_RUNS_MAX,
+        }
+    if any(missed.values()):
+        sys.exit("missed: " + ", ".join(text for text, is_missed in missed.items() if is_missed))
 
 
 if __name__ == "__main__":
