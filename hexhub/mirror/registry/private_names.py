@@ -409,10 +409,10 @@ def _log_clash(repository: str, name: str) -> None:
 
 
 def _searched_names(text: str) -> set[str]:
-    """Return the names in a search: its only term, and those after `name:` or `depends:`."""
+    """Return the names in a search: its only plain term, and those after `name:` or `depends:`."""
     terms = re.findall(r"\b(?:name|depends):\s*(\S+)", text)
-    if len(text.split()) == 1 and ":" not in text:
-        terms.append(text)
+    if len(plain := re.sub(r"\b\w+:\s*\S+", " ", text).split()) == 1:
+        terms += plain
     return {word for term in terms for word in re.findall("[a-z0-9_]+", re.split("[:/]", term)[-1])}
 
 

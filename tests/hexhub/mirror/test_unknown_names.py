@@ -52,6 +52,7 @@ async def test_a_package_installs_without_the_list(world):
     [
         ("falcon_ledger", False),
         ("Falcon_*", False),
+        ("falcon_ledger build_tool:mix", False),
         ("name:falcon_ledger", False),
         ("oak depends:hexpm:falcon_ledger", False),
         ("oa", True),
