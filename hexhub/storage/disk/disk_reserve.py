@@ -228,8 +228,9 @@ class DiskReserve:
         async with self._evicting:
             for each in self._disposables:
                 needed = self._needed(size, max(purpose, Purpose.COPY))
-                if each.evicted_for is Purpose.PUBLISH:
-                    needed -= HEADROOM // 2  # or it would be evicted as soon as it is rebuilt
+                # Data that cannot be rebuilt in the headroom is not deleted merely to restore it.
+                if each.evicted_for <= (Purpose.PUBLISH if size else Purpose.COPY):
+                    needed -= HEADROOM // 2
                 missing = needed - (self._free - self._writing + written)
                 # During a caching pause, every download would otherwise empty the other caches.
                 is_futile = purpose > Purpose.COPY and missing > self._evictable()

@@ -136,14 +136,14 @@ class PackCache:
     async def _store(self, key: tuple[Kind, bytes], pack: Pack) -> Pack:
         try:
             async with self.reserve.claim(pack.size, Purpose.COPY):
-                pack = await asyncio.to_thread(_save, pack, self._path(*key))
+                saved = await asyncio.to_thread(_save, pack, self._path(*key))
         except StorageFull:
-            self._in_memory[key] = pack
-            return pack
-        self._open[key] = pack
-        self._size += pack.size
-        await self.trim()
-        return pack
+            pass
+        else:
+            self._open[key] = saved
+            self._size += saved.size
+            await self.trim()  # which can evict this pack too
+        return self._open.get(key) or self._in_memory.setdefault(key, pack)
 
     async def trim(self) -> None:
         """Enforce the size limit, which leaves half of the room to backups and other programs."""

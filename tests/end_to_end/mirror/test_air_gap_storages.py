@@ -67,7 +67,7 @@ class Gap:
         """Publish a release on each upstream, and export the changes."""
         self.versions["lib9"] = self.upstream.publish("lib9")
         self.versions["libpro"] = self._vendor.publish("libpro")
-        self._clock.advance(timedelta(days=7))
+        self.upstream.set_clock(self._clock.advance(timedelta(days=7)))
         self.run(self.outside, f"mirror add libpro@{self.versions['libpro']} --upstream oban")
         until(self._has_new_release, "the connected hub has followed the upstream")
         since = f"--since week-{week - 1}.tar.index" if week > 1 else "--format 4"

@@ -27,7 +27,10 @@ CONNECTIONS_MAX = 8
 
 @pytest.fixture
 def upstream(tmp_path):
-    with generated_upstream.serving(tmp_path / "upstream", PACKAGES, plain=True) as running:
+    # The packaged rebar3 verifies only RSA on the transparent mirror.
+    with generated_upstream.serving(
+        tmp_path / "upstream", PACKAGES, plain=True, has_rsa=True
+    ) as running:
         yield running
 
 

@@ -86,6 +86,10 @@ async def test_an_idle_copy_is_evicted_from_a_full_volume_and_rebuilt(world, mon
     (head,) = world.folder.glob("data/sources/*/HEAD")
     hub = world.hub.hub
     with monkeypatch.context() as patch:
+        patch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 76 << 20)
+        hub.clock.advance(git_copies.IN_USE_S + 1)
+        await hub.files.spool.reserve.evict_if_full()  # no write needs the space yet
+        await world.git("ls-remote", world.url("acme/lib"))
         patch.setattr("hexhub.storage.disk.disk_reserve.free_bytes", lambda folder: 70 << 20)
         await hub.files.spool.reserve.evict_if_full()
         hub.clock.advance(git_copies.IN_USE_S + 1)

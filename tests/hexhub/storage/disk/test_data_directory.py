@@ -6,6 +6,7 @@ import random
 import re
 from operator import attrgetter
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -17,6 +18,7 @@ from hexhub.storage.disk import data_directory, disk_reserve
 from hexhub.storage.disk.data_directory import RESERVE, WRITERS
 from hexhub.storage.disk.disk_reserve import HEADROOM, Purpose
 from hexhub.storage.spool import one_chunk
+from hexhub.storage.unpacked import Pack
 from tests.support.packages import docs_archive, tarball
 
 MIB = 1 << 20
@@ -77,6 +79,15 @@ async def test_pages_open_without_free_space(hub, mara, leave_free):
     leave_free(MIB)
     await open_files(hub, "native")
     assert not list(hub.folder.glob("data/unpacked/*/*"))
+
+
+async def test_an_archive_that_exceeds_its_share_is_unpacked_once(hub, mara, leave_free):
+    await mara.publish(release("native", 4 * MIB))
+    leave_free(RESERVE + HEADROOM + 6 * MIB)
+    with patch.object(Pack, "build", wraps=Pack.build) as build:
+        for _ in range(3):
+            await open_files(hub, "native")
+    assert build.call_count == 1
 
 
 async def test_a_publish_evicts_unpacked_archives(hub, mara, leave_free):
