@@ -137,10 +137,12 @@ class Connection(RequestHandler):
         if self._handed is not None and self._handed.data:
             self.data_received(self._handed.data)
 
-    def data_received(self, data: bytes, waits: int = WAITS_MAX, until: float = 0.0) -> None:
+    def data_received(
+        self, data: bytes, awaited: tuple[Hashable, ...] = (), until: float = 0.0
+    ) -> None:
         """Serve a request from the response cache if possible, or pass the bytes to aiohttp.
 
-        A request that has already waited may do so `waits` more times, and only `until` that time.
+        A request that has `awaited` these keys may wait for another, but only `until` that time.
         """
         cache = self._response_cache
         if cache is not None and data:
@@ -150,7 +152,7 @@ class Connection(RequestHandler):
             self._idle = False
             if idle and (hit := cache.find(data, self._peer)) and self._send(cache, hit):
                 return
-            if idle and waits and self._share_miss(cache, data, waits, until):
+            if idle and self._share_miss(cache, data, awaited, until):
                 return
             if self._rest is not None and self.transport is not None:
                 # uvloop starts reading after `connection_made`, even if that call paused it.
@@ -166,9 +168,12 @@ class Connection(RequestHandler):
             self._body = self._messages[-1][1]
             self._end_broken_body()
 
-    def _share_miss(self, cache: CacheLookup, data: bytes, waits: int, until: float) -> bool:
+    def _share_miss(
+        self, cache: CacheLookup, data: bytes, awaited: tuple[Hashable, ...], until: float
+    ) -> bool:
         """Wait for an identical miss, if there is one. Otherwise, let others wait for this one."""
-        if (key := cache.missing(data)) is None:
+        # After an uncacheable response, waiting again would only run the handlers in turns.
+        if len(awaited) == WAITS_MAX or (key := cache.missing(data)) is None or key in awaited:
             return False
         if (pending := self._pending_misses.get(key)) is None:
             self._miss = PendingMiss(self._pending_misses, key, self._count_misses)
@@ -178,13 +183,13 @@ class Connection(RequestHandler):
             return False
         self._waiting = data
         self._next_keepalive_close_time = now + KEEPALIVE_S
-        pending.wait(partial(self._resume, waits - 1, until), until)
+        pending.wait(partial(self._resume, (*awaited, key), until), until)
         return True
 
-    def _resume(self, waits: int, until: float) -> None:
+    def _resume(self, awaited: tuple[Hashable, ...], until: float) -> None:
         data, self._waiting = self._waiting, b""
         if data and self.transport is not None and not self.transport.is_closing():
-            self.data_received(data, waits, until)
+            self.data_received(data, awaited, until)
 
     def begin_sending(self) -> None:
         """Limit the time for which identical requests wait for this connection's client."""

@@ -391,13 +391,17 @@ class FileCache:
     ) -> Fetch:
         """The running fetch of a path, or a new one. Raises Unavailable at `limit` fetches."""
         fetch = self.running.by_path.get(path)
-        if fetch is None:
+        # Two members that select each other, as two releases can, would wait for each other.
+        if fetch is None or (fetch.is_delegated and SERVING_PEER.get()):
             if len(self.running.by_path) >= limit:
                 raise Unavailable("too many files are being fetched from the upstream", 5)
             loop = asyncio.get_running_loop()
             outcome: asyncio.Future[CachedFile] = loop.create_future()
             progress = Progress(is_awaited=not policy.is_read_ahead) if policy.is_archive else None
-            fetch = Fetch(outcome, loop.time(), peer_max_age, progress, policy.is_read_ahead)
+            is_delegated = peer_max_age is not None and bool(self.peers.coordinator.peer_for(path))
+            fetch = Fetch(
+                outcome, loop.time(), peer_max_age, progress, policy.is_read_ahead, is_delegated
+            )
             self.running.by_path[path] = fetch
             self._spawn(self._run(path, policy, outcome, peer_max_age))
         return fetch

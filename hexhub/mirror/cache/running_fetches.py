@@ -32,6 +32,8 @@ class Fetch:
     progress: Progress | None
     """None unless the file is an archive."""
     is_read_ahead: bool
+    is_delegated: bool
+    """Whether it begins with a request to another member."""
     waits: set[asyncio.Timeout] = field(default_factory=set)
 
 

@@ -183,3 +183,15 @@ async def test_a_second_wait_has_the_deadline_of_the_first():
     miss.wait(resumed.set, loop.time())
     await asyncio.wait_for(resumed.wait(), 30)
     assert (pending, changes) == ({}, [1, 1, 1, -3])
+
+
+async def test_waiters_for_an_uncacheable_response_continue_together(tmp_path, servers, handler):
+    async with hubs.running(tmp_path) as hub:
+        first_gate = handler.resumed
+        responses = asyncio.gather(*(hub.nobody.get("/tarballs/none-1.0.0.tar") for _ in range(4)))
+        await eventually(lambda: handler.callers and waiting(servers[0]) == 3)
+        handler.resumed = asyncio.Event()
+        first_gate.set()
+        await eventually(lambda: len(handler.callers) == 4)
+        handler.resumed.set()
+        assert [each.status for each in await responses] == [404] * 4

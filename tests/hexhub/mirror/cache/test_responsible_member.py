@@ -1,9 +1,14 @@
 """The hub selects the load balancer's member for a package, while that one is available."""
 
+import asyncio
 from types import SimpleNamespace
 
+import pytest
+
 from hexhub.formats.network import package_affinity
+from hexhub.mirror.cache.fetch_coordinator import SERVING_PEER
 from hexhub.mirror.cache.responsible_member import select
+from tests.hexhub.mirror.release_checks import open_world
 
 PATHS = [f"packages/oak{number}" for number in range(300)]
 
@@ -27,3 +32,29 @@ def test_a_lost_member_moves_only_its_own_packages():
     after = {path: select(members(lost="c"), members(lost="c"), path) for path in PATHS}
     moves = {(before[path], after[path]) for path in PATHS}
     assert moves == {("b", "b"), ("d", "d"), ("c", "b"), ("c", "d")}
+
+
+@pytest.mark.extended
+async def test_members_that_select_each_other_do_not_wait_for_each_other(tmp_path, monkeypatch):
+    async with open_world(tmp_path) as world:
+        world.upstream.publish("pine", "1.0.0")
+        nodes = [await world.start_member(name) for name in "ab"]
+        both, served = asyncio.Barrier(2), []
+        for node, other in zip(nodes, "ba", strict=True):
+            await node.hub.nobody.get("/names")
+            coordinator = node.hub.hub.mirror.cache.peers.coordinator
+
+            def choose(members, path, skip, other=other):
+                return other if members else None
+
+            async def fetch(path, *arguments, fetch=coordinator.fetch, **options):
+                if is_asking := path == "packages/pine" and not SERVING_PEER.get():
+                    await both.wait()
+                found = await fetch(path, *arguments, **options)
+                served.extend([found is not None] * is_asking)
+                return found
+
+            monkeypatch.setattr(coordinator, "_select", choose)
+            monkeypatch.setattr(coordinator, "fetch", fetch)
+        responses = await asyncio.gather(*(each.hub.nobody.get("/packages/pine") for each in nodes))
+        assert ([each.status for each in responses], served) == ([200, 200], [True, True])
