@@ -11,6 +11,7 @@ import pytest
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import envelope, registry as wire
 from hexhub.snippets import Target, render
+from scripts.signing_chain import SigningChain
 from tests import programs
 from tests.end_to_end.support import gleam, hex_clients, rebar3
 from tests.end_to_end.support.clean import Builds, Machine
@@ -49,7 +50,7 @@ def extra_packages():
 def add_packages(upstream, folder):
     """Add packages that the generator cannot produce, and list them beside the generated ones."""
     key = signing_key.load_private_key((folder / "private.pem").read_bytes())
-    extra = Registry("hexpm", key=key)
+    extra = Registry("hexpm", key=key, chain=SigningChain())
     for body in extra_packages():
         extra.add(body)
     for releases in extra.releases.values():  # old enough for the cooldown
@@ -63,7 +64,7 @@ def add_packages(upstream, folder):
             parts = (response.read(), files[path])
         lists = (decode(envelope.read_unverified(each, size_max=1 << 20)) for each in parts)
         entries = sorted((one for each in lists for one in each.packages), key=lambda one: one.name)
-        files[path] = wire.seal(encode("hexpm", entries), key)
+        files[path] = extra.chain.seal(path, encode("hexpm", entries))
     upstream.add_files(files)
 
 
