@@ -28,7 +28,7 @@ def lock(client, folder, upstream, position):
 def test_ready_projects_install_without_the_upstream(tmp_path):
     clients = {"shop": MixProject, "edge": RebarProject}
     with ExitStack() as cluster:
-        with generated_upstream.serving(tmp_path / "upstream", PACKAGES) as upstream:
+        with generated_upstream.serving(tmp_path / "upstream", PACKAGES, has_rsa=True) as upstream:
             locks = {
                 name: lock(client, tmp_path / f"{name}-laptop", upstream, position)
                 for position, (name, client) in enumerate(clients.items())
