@@ -221,7 +221,8 @@ def test_doctor_compares_the_list_with_the_members(dns, tmp_path, setting, liste
 @pytest.mark.parametrize(("own", "expected"), [("one", "one"), ("debian", "10.0.0.1")])
 def test_gen_config_uses_the_list(dns, tmp_path, own, expected):
     environ = {"CLUSTER_JOIN": f"hex_hub1@{own}:5000,b@two:5000", "HEXHUB_HOST": "10.0.0.1"}
-    assert node_addresses(load(environ, checkout=tmp_path), ()) == [f"{expected}:4000", "two:4000"]
+    # They are in the order of the members' names, as package affinity needs.
+    assert node_addresses(load(environ, checkout=tmp_path), ()) == ["two:4000", f"{expected}:4000"]
 
 
 def pending_after(machine, before, after, *, has_peers=True):
