@@ -114,6 +114,11 @@ class KeyListUpdates:
             self._start()
         await self.update(INTERVAL_MIN)
 
+    async def update_again(self) -> None:
+        """Start an update, however recent the last one is, or join the running one."""
+        self._start()
+        await self._join(None)
+
     def _start(self) -> None:
         if not self._flights.is_running(_UPDATE):
             self._started_s = asyncio.get_running_loop().time()

@@ -148,6 +148,8 @@ class Trust:
         self, chain: KeyListUpdates, verify: Callable[[KeyLists], T]
     ) -> T:
         await chain.update(wait_s=UPDATE_WAIT_S if chain.is_usable else None)
+        if not chain.is_usable and isinstance(chain.error, Unreachable):
+            await chain.update_again()  # this response shows that the outage may have ended since
         lists = chain.lists
         try:
             try:

@@ -215,6 +215,14 @@ async def test_failing_lists_or_expired_headers_never_freeze_a_mirror_unnoticed(
     assert (found.level, setting in found.fix) == ("bad", True)
 
 
+async def test_the_first_file_after_an_outage_does_not_wait_for_the_next_list_update(world):
+    world.upstream.statuses |= dict.fromkeys(KEY_LISTS, 503)
+    node = await world.start("hub", upstream_retry_delay="1")
+    await node.hub.hub.mirror.trust.chain.update()
+    world.upstream.statuses.clear()
+    assert await statuses(node, PINE) == [200]
+
+
 async def test_a_file_is_still_checked_without_the_header(world):
     world.upstream.files[OAK] = envelope.seal(payload_of(world.upstream.files[OAK]), KEY)
     node = await world.start("hub", hexhub_upstream_verify="no-freshness")
