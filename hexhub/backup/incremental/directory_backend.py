@@ -85,17 +85,18 @@ class BackupDirectory(Backend):
 
     async def upload(self, spooled: Spooled) -> None:
         def copy() -> None:
-            if self._reserve and self._reserve.room() - sum(self._writing) < PRUNING_ROOM:
-                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-            data = spooled.data
-            with spooled.path.open("rb") if data is None else io.BytesIO(data) as source:
-                self._write(Path(self.locate_blob(spooled.checksum.hex())), source)
+            # On this thread, or a finished file would count twice until the event loop notices it.
+            self._writing.append(spooled.size)
+            try:
+                if self._reserve and self._reserve.room() - sum(self._writing) < PRUNING_ROOM:
+                    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+                data = spooled.data
+                with spooled.path.open("rb") if data is None else io.BytesIO(data) as source:
+                    self._write(Path(self.locate_blob(spooled.checksum.hex())), source)
+            finally:
+                self._writing.remove(spooled.size)
 
-        self._writing.append(spooled.size)
-        try:
-            await run_in_thread(copy)
-        finally:
-            self._writing.remove(spooled.size)
+        await run_in_thread(copy)
 
     async def delete_blob(self, checksum: bytes) -> bool:
         await self._delete_key(self.locate_blob(checksum.hex()))
