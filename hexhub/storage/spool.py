@@ -119,9 +119,8 @@ class Spool:
 
         `verified_copy.copy_object` also records the damage, and tries another copy.
         """
-        chunks = blob.chunks(0, blob.size)
         async with self.take(
-            chunks, blob.size, in_memory=in_memory, is_claimed=is_claimed
+            blob.chunks(0, blob.size), blob.size, in_memory=in_memory, is_claimed=is_claimed
         ) as spooled:
             if spooled.checksum != checksum:
                 raise Damaged(f"{checksum.hex()} does not match its checksum")

@@ -242,7 +242,7 @@ class Options:
 def quote_segment(text: str) -> str:
     """Quote one segment of a path. An empty one would select the route of the whole collection."""
     if not text:
-        raise Failed("a name is empty, as with an unset variable", ExitCode.USAGE)
+        raise Failed("a name is empty, as with an unset variable", ExitCode.NOT_FOUND)
     return quote(text, safe="")
 
 

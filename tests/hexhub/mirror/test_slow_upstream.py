@@ -177,4 +177,4 @@ async def test_an_uncached_entry_does_not_use_up_the_wait_for_its_tarball(pair, 
 
     monkeypatch.setattr(mirror.cache, "get", spy)
     assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
-    assert had_entry == [True]
+    assert had_entry == [True, True]  # the download, and the lookup for the response cache

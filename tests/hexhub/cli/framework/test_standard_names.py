@@ -71,7 +71,7 @@ async def test_transfer_on_a_single_node_states_the_reason(node):
 async def test_an_empty_name_never_selects_the_whole_collection(node):
     await node("package", "public", "refuse")
     for name in ("", "hexpm/"):
-        assert (await node("package", "public", "allow", name)).code == 2
+        assert (await node("package", "public", "allow", name)).code == 3
     assert "are refused" in (await node("package", "public")).out
 
 

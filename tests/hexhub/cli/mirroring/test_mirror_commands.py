@@ -220,8 +220,11 @@ async def test_quota_eviction_removes_unused_tarballs_first_and_retains_registry
     node = mirror_site.node
     for name in ("pine", "oak"):
         await mirror_site.fetch(f"tarballs/{name}-1.0.0.tar")
+    poll = node.hub.hub.mirror.poller.poll  # it records the uses of cached responses
+    await poll()
     node.hub.clock.ahead = timedelta(hours=2)
     await node.hub.nobody.get("/tarballs/pine-1.0.0.tar")
+    await poll()
     rows = json.loads((await node("mirror", "show", "pine", "--json")).out)
     (size,) = [row["size"] for row in rows if row["path"].startswith("tarballs/")]
     mirror = node.hub.hub.mirror
