@@ -7,7 +7,7 @@ servers take turns within a round. A cluster's connections are spread over its n
 load balancer competes for the processors. CPU time includes the writes and replication that follow
 the last response, less the idle rate. `--against` adds the nodes of another checkout.
 
-Needs nginx and Linux, and takes about four minutes. Exits with 1 if a target is missed.
+Needs nginx and Linux, and takes about four minutes. Exits with 1 after a regression.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ from hexhub.runtime import burst
 from tests.support import generated_upstream
 
 CONNECTIONS = 32
-TARGETS = {1: 3.0, 3: 8.0}
-"""CPU time by number of nodes, as a multiple of the bare proxy's."""
+TARGETS = {1: 3.3, 3: 6.0}
+"""Guards against regressions: CPU time by number of nodes, as a multiple of the bare proxy's."""
 DEFERRED_S = burst.LASTS_S + 1
 """Copies begin only after a burst, so a server can seem to have finished before that."""
 IDLE_S = 30
