@@ -183,9 +183,11 @@ async def test_it_pauses_after_a_429(world, empty_node):
     world.upstream.statuses["/packages/ash"] = 429
     await run_tasks(empty_node)
     world.upstream.statuses.clear()
-    before = downloads(world)
+    before, stored = downloads(world), filled(empty_node)
     await follow(world, empty_node, minutes=30)
-    assert downloads(world) == before
+    # A stored entry has a fixed time of the week for its revalidation, which may be now.
+    assert {path for path, count in downloads(world).items() if count != before.get(path)} <= stored
+    assert filled(empty_node) == stored
     assert "429" in (await status(empty_node)).reason
     await follow(world, empty_node, minutes=31)
     assert filled(empty_node) == FILES
