@@ -14,6 +14,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from cachetools import LRUCache
+
 from cluster import Change
 from hexhub.clock import Clock
 from hexhub.domain.core import encryption
@@ -22,6 +24,7 @@ from hexhub.errors import HubError, NotFound
 from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.totals import CacheTotals, Totals
+from hexhub.mirror.client.organization_key import OrganizationKey, find_api
 from hexhub.mirror.client.settings import UpstreamSettings
 from hexhub.mirror.client.upstream import Upstream
 from hexhub.mirror.mirror import Mirror
@@ -41,6 +44,7 @@ if TYPE_CHECKING:
 RETIRED_FOR_S = 60.0
 """How long a replaced mirror stays open for the requests that are still using it."""
 RECONCILE_EVERY_S = 60.0
+KEYS_MAX = 256
 
 
 @dataclass(slots=True)
@@ -106,6 +110,7 @@ class NamedUpstreams:
         self._public = public
         self._disabled_cache: tuple[CacheIndex, CacheTotals] | None = None
         self._open: dict[str, OpenUpstream] = {}
+        self._organization_keys: LRUCache[tuple[str, str], OrganizationKey] = LRUCache(KEYS_MAX)
         self._retired: dict[Mirror, asyncio.Task[None]] = {}
         self._closing = asyncio.Event()
         self._changed = asyncio.Event()
@@ -172,9 +177,19 @@ class NamedUpstreams:
             name=name,
             urls={"repo": url, "api": url, "builds": url},
             auth_key=key,
+            organization_key=self._organization_key(name, url, key) if key else None,
             key_unknown=False,
             allowed=http_client.is_not_link_local,
         )
+
+    def _organization_key(self, name: str, url: str, key: str) -> OrganizationKey | None:
+        """A mirror and its tests share one token, because each one is a session at hex.pm."""
+        server = url.removesuffix(f"/repos/{name}")
+        api = find_api(server, self._defaults.effective.urls) if server != url else None
+        if api is None:
+            return None
+        new = OrganizationKey(api, name, key, self._services.clock.monotonic)
+        return self._organization_keys.setdefault((url, key), new)
 
     async def _is_known_elsewhere(self, upstream: str, name: str) -> bool:
         others = (each for each in self if each.row.name != upstream)

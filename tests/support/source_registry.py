@@ -7,7 +7,7 @@ import time
 from collections import Counter
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from urllib.parse import unquote
+from urllib.parse import parse_qsl, unquote
 
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.packages import tarball
@@ -33,6 +33,8 @@ class Registry:
         """The status for a wrong secret."""
         self.statuses, self.requests = {}, Counter()
         self.secret = None
+        self.tokens = None
+        """With a list of valid tokens, the registry refuses the bare secret, as hex.pm documents."""
         self.limit = None
         """The API requests that are allowed before each 429. A window lasts one second."""
         self.limited = 0
@@ -114,7 +116,10 @@ class Registry:
                 if not self._allowed:
                     self.limited += 1
                     return 429, {"X-RateLimit-Reset": self._blocked_until}, b"{}"
-        if self.secret not in (None, authorization) and path != "/public_key":
+        if self.tokens is not None and path.startswith(f"{self.prefix}/"):
+            if authorization not in [f"Bearer {each}" for each in self.tokens]:
+                return 401, {}, b""
+        elif self.secret not in (None, authorization) and path != "/public_key":
             return self.refusal, {}, b""
         if self.chain and (key_list := self.chain.key_list(path)):
             return 200, {}, key_list
@@ -127,6 +132,17 @@ class Registry:
             return 200, {HEADER: self.chain.header(payload)}, self.files[path]
         return 200, {}, self.files[path]
 
+    def exchange(self, path, form):
+        with self._lock:
+            self.requests[path] += 1
+        if path != "/api/oauth/token" or path in self.statuses or self.tokens is None:
+            return self.statuses.get(path, 404), {}, b""
+        expected = {"client_secret": self.secret, "scope": f"repository:{self.name}"}
+        if form | expected | {"grant_type": "client_credentials"} != form:
+            return 401, {}, b'{"error": "invalid_client"}'
+        self.tokens.append(token := f"token-{self.requests[path]}")
+        return 200, {}, json.dumps({"access_token": token, "expires_in": 1800}).encode()
+
     @contextmanager
     def serve(self):
         """Yield the URL."""
@@ -135,7 +151,13 @@ class Registry:
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self):
                 path = unquote(self.path.partition("?")[0])
-                status, headers, body = source.respond(path, self.headers.get("Authorization"))
+                self.reply(*source.respond(path, self.headers.get("Authorization")))
+
+            def do_POST(self):
+                form = parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode())
+                self.reply(*source.exchange(self.path, dict(form)))
+
+            def reply(self, status, headers, body):
                 self.send_response(status)
                 for name, value in (headers | {"Content-Length": len(body)}).items():
                     self.send_header(name, str(value))

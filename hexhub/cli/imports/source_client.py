@@ -17,6 +17,7 @@ import zlib
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 from urllib.parse import quote, urlsplit
@@ -45,6 +46,7 @@ from hexhub.formats.repository import envelope, registry
 from hexhub.formats.repository.key_chain import ChainError, Check, VerifiedFile
 from hexhub.formats.repository.registry_values import RegistryPackage, Versions
 from hexhub.mirror.client import refusal_messages, response_info
+from hexhub.mirror.client.organization_key import HEXPM_API, HEXPM_REPOSITORY, OrganizationKey
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.root_keys import ConfiguredKeys
@@ -162,6 +164,12 @@ class SourceClient:
         self._has_hub_header = False
         self._announced_until = 0.0
         self._logins = {} if place.key else _netrc_logins()
+        api = HEXPM_API if place.registry_url == HEXPM_REPOSITORY else place.api_url
+        self._organization_key = (
+            OrganizationKey(api, place.organization, place.key, time.monotonic)
+            if place.organization and place.key
+            else None
+        )
         self._without_docs: dict[str, set[str]] = {}
         self.repository = place.repository
         self.place = place
@@ -401,12 +409,16 @@ class SourceClient:
         headers = {"Accept": accept} | (
             {"Authorization": credential} if credential and not anonymous else {}
         )
+        # The API keeps accepting the key, and a token for the repository cannot read it.
+        is_repository = url.startswith(f"{self.place.tree}/") and not anonymous
+        key = self._organization_key if is_repository else None
+        send = partial(key.open, self._client) if key else self._client.open
         failures, attempts, waited_s = 0, 0, 0.0
         while True:
             delay_s: float | None = None
             limited = False
             try:
-                async with self._client.open(
+                async with send(
                     "GET",
                     URL(url, encoded=True),
                     headers=headers,

@@ -13,7 +13,15 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.deleting import Consent, confirmation_options
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.input_files import read_text
-from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.cli.framework.node import (
+    Failed,
+    Options,
+    as_json,
+    format_table,
+    print_warnings,
+    quote_segment,
+    show,
+)
 from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.errors import Malformed
 from hexhub.formats.text import text_file
@@ -114,6 +122,7 @@ def add(options: Options, /, name: str, url: str, org: str, as_json: bool, **giv
     )
     text = f"Added {name}: {value['test']['message']}.\nThe client commands are at {setup}"
     show(value, as_json, text)
+    _warn_about_key(value)
 
 
 @upstream.command("set")
@@ -133,6 +142,12 @@ def change(
     value = _request(options, "PUT", f"/{quote_segment(name)}", body=body, timeout_s=TEST_TIMEOUT_S)
     without_key = "" if value["has_key"] else " It has no key."
     show(value, as_json, f"Changed {name}: {value['test']['message']}.{without_key}")
+    _warn_about_key(value)
+
+
+def _warn_about_key(value: dict[str, Any]) -> None:
+    if warning := value["test"].get("warning"):
+        print_warnings({"warnings": [f"{warning}. Create one on hex.pm's dashboard"]})
 
 
 @upstream.command("list")

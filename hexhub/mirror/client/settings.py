@@ -8,6 +8,7 @@ from typing import Literal, TypeAlias
 from yarl import URL
 
 from hexhub.formats.configuration.upstream_options import VerifyMode
+from hexhub.mirror.client.organization_key import OrganizationKey
 from hexhub.schema import PUBLIC
 
 Site: TypeAlias = Literal["repo", "api", "builds"]
@@ -45,6 +46,8 @@ class UpstreamSettings:
     """Whether no file can be verified, since the upstream's key is not configured."""
     auth_key: str | None = field(default=None, repr=False)
     """The Authorization header for the host of the repository."""
+    organization_key: OrganizationKey | None = field(default=None, repr=False)
+    """Sends `auth_key`, or a token for it, if the upstream is a hex.pm organization."""
     user_agent: str = "HexHub"
     allowed: Callable[[str], bool] | None = None
     """Restricts the IP addresses of the upstream and its redirects."""

@@ -20,7 +20,7 @@ from contextlib import (
 )
 from datetime import datetime
 from functools import partial
-from typing import TypeVar, get_args
+from typing import Any, TypeVar, get_args
 
 from aiohttp import ClientConnectorError, ClientError, ClientResponse
 from yarl import URL
@@ -302,7 +302,19 @@ class Upstream:
         """Send one request, which is not retried and affects no circuit breaker."""
         url = URL(f"{self.settings.urls[site]}/{path}", encoded=True)
         headers = self.settings.credentials(site) | ({"If-None-Match": etag} if etag else {})
-        return self._client.open(method, url, headers=headers, redirects=REDIRECTS_MAX)
+        return self._send(method, url, headers)
+
+    def _send(
+        self, method: str, url: URL, headers: dict[str, str], **options: Any
+    ) -> AbstractAsyncContextManager[ClientResponse]:
+        key = self.settings.organization_key if "Authorization" in headers else None
+        send = partial(key.open, self._client) if key else self._client.open
+        return send(method, url, headers=headers, redirects=REDIRECTS_MAX, **options)
+
+    async def find_key_owner_type(self) -> str | None:
+        """Return the type of the account that owns a hex.pm organization's key, if it is known."""
+        key = self.settings.organization_key
+        return await key.find_owner_type(self._client) if key else None
 
     def _circuit(self, site: Site, path: str) -> SiteCircuit:
         if _is_installer(site, path):
@@ -533,11 +545,10 @@ class Upstream:
         if path in KEY_LISTS and self.name != PUBLIC:  # an organization's key is not for its server
             base, credentials = self.settings.root_url, {}
         url, redirects = URL(f"{base}/{path}", encoded=True), list[URL]()
-        request = self._client.open(
+        request = self._send(
             "GET",
             url,
-            headers=headers | credentials,
-            redirects=REDIRECTS_MAX,
+            headers | credentials,
             on_redirect=redirects.append,
             timeout=self.limits.socket_timeouts(is_archive=count is not None),
         )

@@ -33,6 +33,7 @@ TIMEOUT_S = 25.0
 """For the whole test. Below the usual timeout of a load balancer."""
 PACKAGES_TRIED = 3
 """A license may cover only some of the listed packages."""
+PERSONAL_KEYS_END = "hex.pm accepts only organization keys from January 21, 2027"
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +46,7 @@ class Outcome:
     status: Literal["ok", "failed", "unreachable", "skipped"]
     message: str
     field: str = ""
+    warning: str = ""
 
 
 class _Failure(Exception):
@@ -61,6 +63,24 @@ async def run(upstream: Upstream, trust: Trust, packages: Sequence[str]) -> Outc
     """Verify a registry entry and a tarball of one of `packages`, or else of a listed package."""
     if upstream.settings.offline:
         return Outcome("skipped", "not tested, because the mirror is offline or paused")
+    outcome, owner_type = await asyncio.gather(
+        _verify(upstream, trust, packages), upstream.find_key_owner_type()
+    )
+    # Another HexHub has the same API, and keeps accepting personal keys.
+    is_hexpm = upstream.settings.organization_key and not upstream.has_sent_hub_header
+    if not is_hexpm or owner_type == "organization":
+        return outcome
+    if owner_type == "user":
+        outcome = replace(outcome, warning=f"the key is personal, and {PERSONAL_KEYS_END}")
+    elif outcome.status == "ok":
+        unknown = "hex.pm's API did not report whether the key is personal"
+        outcome = replace(outcome, warning=f"{unknown}; {PERSONAL_KEYS_END}")
+    if outcome.status == "failed" and outcome.field == "key":
+        outcome = replace(outcome, message=f"{outcome.message} ({PERSONAL_KEYS_END})")
+    return outcome
+
+
+async def _verify(upstream: Upstream, trust: Trust, packages: Sequence[str]) -> Outcome:
     try:
         async with asyncio.timeout(TIMEOUT_S):
             return await _verify_any(upstream, trust, packages)

@@ -18,6 +18,9 @@ def check_upstreams(rows: list[dict[str, Any]]) -> Iterator[Finding]:
     for row in rows:
         name, outcome = row["name"], row["test"]
         about = f"upstream {name}"
+        if warning := outcome.get("warning"):
+            fix = f"use an organization key from hex.pm's dashboard: hexhub vendor set {name} --key-file FILE"
+            yield Finding(about, "note", warning, fix, cause="vendor_key")
         if outcome["status"] == "ok":
             yield Finding(about, "ok", outcome["message"])
         elif outcome["status"] == "skipped":

@@ -19,7 +19,7 @@ routes = Routes(operator_pipeline)
 
 UPSTREAM = """{name: str, url: str, org: str, hub_url: str, fingerprint: str, public_key: str,
     has_key: bool, packages: [str], created_at: time, test~: {status: str, message: str,
-    field: str}}"""
+    field: str, warning~: str}}"""
 
 OPTIONAL = {
     "public_key": str | None,
