@@ -120,15 +120,15 @@ class ScannedUpload:
         return f"possible secrets found: {secret_scans.summarize(row.found)}"
 
 
-def check_docs(data: Buffer) -> ScanResult:
+def check_docs(data: Buffer) -> tuple[docs_archive.DocsArchive, ScanResult]:
     """Validate a docs archive, and collect its possible API keys in that pass. Raises Malformed.
 
     The detection rules do not apply, because documentation is full of example credentials.
     """
     scanner = FileScanner(keys_only=True)
-    docs_archive.check(data, scanner.scan_file)
+    archive = docs_archive.check(data, scanner.scan_file)
     scanner.finish()
-    return ScanResult(candidates=scanner.candidates.by_file)
+    return archive, ScanResult(candidates=scanner.candidates.by_file)
 
 
 async def refuse_active_keys(hub: Hub, repository: str, package: str, scanned: ScanResult) -> None:

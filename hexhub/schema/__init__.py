@@ -76,6 +76,7 @@ from hexhub.schema.operations import (
 )
 from hexhub.schema.packages import (
     EXPIRY_REASON,
+    DeclaredSource,
     ImportedPackage,
     ImportedRelease,
     Owner,
@@ -161,6 +162,7 @@ __all__ = [
     "CredentialReference",
     "DailyUsage",
     "DayFindings",
+    "DeclaredSource",
     "Delivery",
     "DeviceCode",
     "DiscardedFill",

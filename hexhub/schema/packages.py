@@ -16,12 +16,23 @@ EXPIRY_REASON = "expired by a retention policy"
 """The stored `Removed.reason` of a release that no administrator removed."""
 
 
+class DeclaredSource(Value, kw_only=True):
+    """The source repository that a publisher declared. Nothing verifies it."""
+
+    url: str = ""
+    ref: str = ""
+    directory: str = ""
+    url_pattern: str = ""
+    """The URL of a file, with `%{path}`."""
+
+
 class PackageMeta(Value, kw_only=True):
     description: str | None = None
     licenses: tuple[str, ...] = ()
     links: dict[str, str] = msgspec.field(default_factory=dict)
     maintainers: tuple[str, ...] = ()
     extra: dict[str, Any] = msgspec.field(default_factory=dict)
+    source: DeclaredSource | None = None
 
 
 @schema.table(
@@ -109,6 +120,8 @@ class Release(Record, kw_only=True):
     """The metadata of this release's tarball; None if it was published before 0.11.0."""
     replaced_at: datetime | None = None
     """When another tarball last replaced this version's."""
+    unpack_problem: str | None = None
+    """Why newer clients refuse its tarball. Empty if they accept it, and None until it is read."""
     created_at: datetime
     updated_at: datetime
 

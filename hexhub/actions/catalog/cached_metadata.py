@@ -1,4 +1,4 @@
-"""Reads upstream packages' descriptions and licenses from cached tarballs, without a request."""
+"""Reads upstream packages' metadata from cached tarballs, without a request."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from weakref import WeakKeyDictionary
 
 from cachetools import FIFOCache
 
+from hexhub.domain.catalog import declared_sources
 from hexhub.errors import HubError
 from hexhub.formats.packages import tarball
 from hexhub.mirror.cache.totals import CachedPackage
 from hexhub.runtime.task_runner import for_each
+from hexhub.schema import CachedFile, DeclaredSource
 from hexhub.services.search.query import stems
 from hexhub.storage.caches.replica_cache import bulk_reads
 
@@ -52,7 +54,7 @@ async def load(
     async def read(package: CachedPackage) -> None:
         if package.checksum not in known:  # a concurrent search may have read it
             with suppress(HubError, OSError):
-                known[package.checksum] = await _read(hub, package)
+                known[package.checksum] = _summarize(await _read(hub, package))
 
     if missing := [each for each in packages if each.checksum not in known]:
         with suppress(TimeoutError), bulk_reads():
@@ -61,21 +63,25 @@ async def load(
     return {each.name: found for each in packages if (found := known.get(each.checksum))}
 
 
-async def _read(hub: Hub, package: CachedPackage) -> CachedMetadata:
+async def read_source(hub: Hub, file: CachedFile) -> DeclaredSource | None:
+    """Return the source that a cached tarball declares, if it can be read."""
+    with suppress(HubError, OSError):
+        return declared_sources.parse(await _read(hub, file))
+    return None
+
+
+async def _read(hub: Hub, file: CachedPackage | CachedFile) -> dict[str, object]:
     for size in HEAD_SIZES:
-        head = hub.files.small_blobs.get(package.checksum)
+        head = hub.files.small_blobs.get(file.checksum)
         if head is None:
-            blob = await hub.storage.open(package.checksum)
-            head = b"".join([piece async for piece in blob.chunks(0, min(package.size, size))])
-        if found := await asyncio.to_thread(_parse, head):
+            blob = await hub.storage.open(file.checksum)
+            head = b"".join([piece async for piece in blob.chunks(0, min(file.size, size))])
+        if (found := await asyncio.to_thread(tarball.read_head_metadata, head)) is not None:
             return found
-    return CachedMetadata()
+    return {}
 
 
-def _parse(head: bytes) -> CachedMetadata | None:
-    metadata = tarball.read_head_metadata(head)
-    if metadata is None:
-        return None
+def _summarize(metadata: dict[str, object]) -> CachedMetadata:
     description, licenses = metadata.get("description"), metadata.get("licenses")
     text = description[:TEXT_LENGTH_MAX] if isinstance(description, str) else ""
     listed = licenses[:LICENSES_MAX] if isinstance(licenses, list) else [licenses]

@@ -17,7 +17,7 @@ from hexhub.domain.catalog import public_packages, publishing_rules, quotas, res
 from hexhub.domain.core import provenance, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.operations import locks
-from hexhub.domain.publishing import private_names, secret_scans
+from hexhub.domain.publishing import candidates, private_names, secret_scans
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import Forbidden, Invalid
 from hexhub.schema import (
@@ -149,6 +149,18 @@ def _check_trusted_publisher(view: View, submission: Submission, package: Packag
         raise Forbidden(f"{release.package} accepts {content} from its trusted publishers only")
 
 
+def _check_client_limits(view: View, submission: Submission, _: Package | None) -> None:
+    """A release becomes immutable, so its locked builds would fail after a client upgrade."""
+    release = submission.release
+    if release.unpack_problem:
+        advice = (
+            "Newer Hex clients cannot unpack such a package: change its files, and publish again"
+        )
+        raise Invalid({"tar": f"{release.unpack_problem}. {advice}"})
+    if problem := candidates.app_problem(release.app):
+        raise Invalid({"meta": {"app": problem}})
+
+
 def _check_new_name(view: View, submission: Submission, package: Package | None) -> None:
     if package is None:
         repository, name = submission.release.repository, submission.release.package
@@ -268,6 +280,7 @@ _NEW_TARBALL = Action.PUBLISH | Action.APPROVE | Action.IMPORT
 CHECKS: tuple[tuple[Callable[[View, Submission, Package | None], None], Action], ...] = (
     (_check_trusted_publisher, Action.PUBLISH | Action.REPEAT | Action.APPROVE | Action.DOCS),
     (_check_not_private, Action.PUBLISH),
+    (_check_client_limits, Action.PUBLISH),
     (_check_new_name, _NEW_TARBALL),
     (_check_not_reserved, _NEW_TARBALL | Action.RESTORE | Action.DOCS | Action.IMPORT_DOCS),
     # The dependencies of an imported release may be imported later, or never.

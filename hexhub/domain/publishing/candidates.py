@@ -12,16 +12,19 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
+from hexhub.domain.catalog import declared_sources
 from hexhub.domain.core import validation
 from hexhub.errors import Errors, Malformed
 from hexhub.formats.licenses import spdx
 from hexhub.formats.packages.tarball import Tarball
 from hexhub.formats.packages.version import Requirement as VersionRequirement, Version
+from hexhub.formats.text.quoted import quoted
 from hexhub.schema import PUBLIC, PackageMeta, Requirement
 
 NUMBER_MAX = 99_999_999_999_999
 PRE_LENGTH_MAX = 64
 _APP_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
+APP_LENGTH_MAX = 255
 BUILD_LENGTH_MAX = 128
 _REPOSITORY_NAME = re.compile(r"[A-Za-z0-9_.:-]{1,128}")
 REQUIREMENTS_MAX = 1000
@@ -44,6 +47,7 @@ class Candidate:
     inner_checksum: bytes
     outer_checksum: bytes
     size: int
+    unpack_problem: str = ""
     unqualified_requirements: frozenset[str] = frozenset()
     """Required packages whose repository the tarball omits; see `requirements.resolve`."""
 
@@ -64,6 +68,9 @@ def check(
     `warnings`: for an import, receives the violations of rules that apply only to new releases.
     """
     metadata = tarball.metadata
+    if tarball.repeated_file:  # a reviewer could read one copy, and a client use the other
+        repeated = f"the path {quoted(tarball.repeated_file)} appears twice"
+        validation.check({"tar": _waive("tar", repeated, warnings)})
     name_problem = validation.new_package_name(metadata.get("name"), repository)
     validation.check(
         {
@@ -81,6 +88,9 @@ def check(
             "requirements": requirement_problems,
         }
     )
+    if warnings is not None:  # `admission` refuses these, unless an upload is a repeat
+        _waive("app", app_problem(str(metadata["app"])), warnings)
+        _waive("newer Hex clients cannot unpack it", tarball.unpack_problem or None, warnings)
     return Candidate(
         name=str(metadata["name"]),
         version=str(Version.parse(str(metadata["version"]))),
@@ -92,7 +102,18 @@ def check(
         inner_checksum=tarball.inner_checksum,
         outer_checksum=tarball.outer_checksum,
         size=tarball.size,
+        unpack_problem=tarball.unpack_problem,
         unqualified_requirements=_unqualified(metadata.get("requirements")),
+    )
+
+
+def app_problem(app: str) -> str | None:
+    """Validate an application name, which clients use as a directory name."""
+    if len(app) > APP_LENGTH_MAX:
+        return f"should be at most {APP_LENGTH_MAX} character(s)"
+    is_valid = _APP_NAME.fullmatch(app)
+    return (
+        None if is_valid else "must start with a letter, and contain only letters, digits, _ and -"
     )
 
 
@@ -263,8 +284,8 @@ def _requirement(
         return f'package does not exist in repository "{str(source)[:200]}"'
     if app in (None, "") or not isinstance(app, str) or len(app) > validation.NAME_LENGTH_MAX:
         return validation.BLANK if app in (None, "") else "expected type string"
-    if not _APP_NAME.fullmatch(app):  # clients use it as a directory name
-        return "app must start with a letter, and contain only letters, digits, _ and -"
+    if problem := app_problem(app):
+        return f"app {problem}"
     if optional not in (None, True, False):
         return "expected type boolean"
     if problem := _requirement_problem(fields.get("requirement")):
@@ -317,6 +338,7 @@ def _meta(metadata: dict[str, object]) -> PackageMeta:
         extra={str(key): _plain(item) for key, item in extra.items()}
         if isinstance(extra, dict)
         else {},
+        source=declared_sources.parse(metadata),
     )
 
 

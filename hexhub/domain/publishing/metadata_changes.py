@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 import msgspec
 
+from hexhub.domain.catalog import declared_sources
 from hexhub.schema import Package, PackageMeta, Release, Requirement, StagedRelease
 
 
@@ -56,6 +57,10 @@ def _package_fields(meta: PackageMeta) -> dict[str, str]:
         "Description": meta.description or "",
         "Licenses": ", ".join(meta.licenses),
         "Maintainers": ", ".join(meta.maintainers),
+        **{
+            name.replace("_", " ").capitalize().replace("url", "URL"): value
+            for name, value in declared_sources.to_metadata(meta.source).items()
+        },
         **{f"Link {name}": url for name, url in meta.links.items()},
         **{
             f"Extra {name}": msgspec.json.encode(value, order="sorted").decode()

@@ -149,6 +149,7 @@ def new_release(
         inner_checksum=candidate.inner_checksum,
         outer_checksum=candidate.outer_checksum,
         size=candidate.size,
+        unpack_problem=candidate.unpack_problem,
         app=candidate.app,
         build_tools=candidate.build_tools,
         elixir=candidate.elixir,

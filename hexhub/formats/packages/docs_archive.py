@@ -16,6 +16,7 @@ from hexhub.formats.packages.file_tree import (
 from hexhub.formats.packages.inflate import inflate
 from hexhub.formats.packages.tarball import TARBALL_SIZE_MAX as ARCHIVE_SIZE_MAX
 from hexhub.formats.packages.version import Version
+from hexhub.formats.text.quoted import quoted
 
 __all__ = ["ARCHIVE_SIZE_MAX", "CONTENTS_SIZE_MAX", "DocsArchive", "check"]
 
@@ -30,12 +31,13 @@ class DocsArchive:
     """A documentation archive that is safe to unpack.
 
     `checksum` (SHA-256) and `size` describe the compressed file. `files` lists the entries in
-    archive order. Symbolic links are validated but never served.
+    archive order. Symbolic links are validated but never served. `warning` is for the publisher.
     """
 
     checksum: bytes
     size: int
     files: tuple[ArchiveEntry, ...]
+    warning: str
 
 
 def check(data: Buffer, read_file: FileReader | None = None) -> DocsArchive:
@@ -63,7 +65,15 @@ def _check_view(view: memoryview, read_file: FileReader | None) -> DocsArchive:
         raise Malformed("index.html missing" + hint * is_nested)
     if any(map(_is_version, tree.top_level_names())):
         raise Malformed("root file or directory name not allowed to match a semver version")
-    return DocsArchive(sha256(view), len(view), tuple(tree.entries))
+    return DocsArchive(sha256(view), len(view), tuple(tree.entries), _warning(tree))
+
+
+def _warning(tree: FileTree) -> str:
+    links = (f"{quoted(each.path)} is a symbolic link" for each in tree.entries if each.target)
+    problem = tree.unpack_problem or next(links, "")
+    return (
+        problem and f"newer Hex clients cannot unpack this documentation for offline use: {problem}"
+    )
 
 
 def _is_version(name: str) -> bool:

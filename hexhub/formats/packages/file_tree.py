@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from hexhub.errors import Malformed
@@ -18,6 +18,10 @@ NODES_MAX = 250_000  # entries and the directories that their paths imply
 NAMES_SIZE_MAX = 16_777_216  # characters of all paths and link targets
 PATH_SIZE_MAX = 4096  # bytes
 DEPTH_MAX = 100
+# The limits of hex.pm, which hex_core also applies when it unpacks an archive.
+CLIENT_ENTRIES_MAX = 10_000
+CLIENT_PATH_SIZE_MAX = 255  # bytes
+CLIENT_DEPTH_MAX = 16
 
 _DRIVE = re.compile(r"[A-Za-z]:")
 _SEPARATORS = re.compile(r"[/\\]")
@@ -46,15 +50,25 @@ class _Node:
 
 
 class FileTree:
-    """Collects entries, and checks them as a whole."""
+    """Collects entries, and checks them as a whole. A repeated file replaces its earlier copy."""
 
     def __init__(self) -> None:
-        self.entries: list[ArchiveEntry] = []
+        self._entries: dict[str, ArchiveEntry] = {}
         self.size = 0
+        self.unpack_problem = ""
+        """The first reason that hex_core would refuse to unpack the archive."""
+        self.repeated_file = ""
+        """The first path of a regular file that appears twice."""
+        self._headers = 0
         self._root = _Node()
         self._nodes = 0
         self._names_size = 0
         self._parents_of_links: list[_Node] = []
+
+    @property
+    def entries(self) -> Collection[ArchiveEntry]:
+        """The entries in archive order."""
+        return self._entries.values()
 
     def read(
         self, pieces: Iterable[bytes | memoryview]
@@ -82,16 +96,24 @@ class FileTree:
 
     def _add(self, header: Header) -> ArchiveEntry | None:
         segments = _segments(header)
+        self._headers += 1
+        self.unpack_problem = self.unpack_problem or _exceeded_limit(
+            header, self._headers, len(segments)
+        )
+        if self._headers > ENTRIES_MAX:
+            limits = f"{ENTRIES_MAX:,} files, folders and links"
+            raise Malformed(f"more than {limits} (a new release can have {CLIENT_ENTRIES_MAX:,})")
         if not segments:
             return None  # the root itself, as `tar -C dir .` writes it
         entry = ArchiveEntry(
             "/".join(segments), header.kind, header.size, header.mode, header.target
         )
         self._count(entry)
-        if header.mode & 0o7000:
+        # A directory inherits the setgid bit from a shared workspace, and it grants nothing there.
+        if header.mode & 0o7000 and header.kind != "directory":
             raise Malformed(f"setuid, setgid or sticky bit: {quoted(header.name)}")
         self._place(entry, segments)
-        self.entries.append(entry)
+        self._entries[entry.path] = entry
         return entry
 
     def _count(self, entry: ArchiveEntry) -> None:
@@ -99,8 +121,6 @@ class FileTree:
         self._names_size += len(entry.path) + len(entry.target)
         if self.size > SIZE_MAX:
             raise Malformed("too big (uncompressed)")
-        if len(self.entries) >= ENTRIES_MAX:
-            raise Malformed(f"more than {ENTRIES_MAX:,} files, folders and links")
         if self._names_size > NAMES_SIZE_MAX:
             raise Malformed("the combined file paths are too long")
 
@@ -112,7 +132,9 @@ class FileTree:
                 raise Malformed(f"{quoted(entry.path)} is below a {parent.entry.type} entry")
         node = self._child(parent, segments[-1])
         if node.entry is not None:
-            raise Malformed(f"the path {quoted(entry.path)} appears twice")
+            if not node.entry.type == entry.type == "regular":
+                raise Malformed(f"the path {quoted(entry.path)} appears twice")
+            self.repeated_file = self.repeated_file or entry.path
         if node.children and entry.type != "directory":
             raise Malformed(f"{quoted(entry.path)} is a {entry.type} entry with others below it")
         node.entry = entry
@@ -172,15 +194,32 @@ def tar_size_max() -> int:
     return SIZE_MAX + HEADERS_SIZE_MAX + 2 * BLOCK
 
 
+def _exceeded_limit(header: Header, position: int, depth: int) -> str:
+    """Describe the limit of hex_core that an entry exceeds, if any. It measures the raw name."""
+    if position > CLIENT_ENTRIES_MAX:
+        problem = f"exceeds the limit of {CLIENT_ENTRIES_MAX:,} files, folders and links"
+    elif len(header.name.encode()) > CLIENT_PATH_SIZE_MAX:
+        problem = f"exceeds the limit of {CLIENT_PATH_SIZE_MAX} bytes per path"
+    elif depth > CLIENT_DEPTH_MAX:
+        problem = f"exceeds the limit of {CLIENT_DEPTH_MAX} levels per path"
+    elif header.invalid_number:
+        problem = f"has a PAX {header.invalid_number} record that is not a number"
+    else:
+        return ""
+    return f"{quoted(header.name)} {problem}"
+
+
 def _segments(header: Header) -> list[str]:
     """Validate a path and return its segments, which are empty for the root. Raises Malformed."""
     name = header.name
     parts = (name.removesuffix("/") if header.kind == "directory" else name).split("/")
     segments = [part for part in parts if part != "."]
+    if len(name.encode()) > PATH_SIZE_MAX or len(parts) > DEPTH_MAX:
+        limits = f"{CLIENT_PATH_SIZE_MAX} bytes and {CLIENT_DEPTH_MAX} levels"
+        raise Malformed(f"unsafe path: {quoted(name)} far exceeds the limits of {limits}")
     if (
         not _is_relative(name)
         or "" in parts
-        or len(parts) > DEPTH_MAX
         or ".." in _SEPARATORS.split(name)
         or (not segments and header.kind != "directory")
     ):

@@ -22,6 +22,14 @@ Kind: TypeAlias = Literal["regular", "directory", "symlink"]
 
 _ZEROS = bytes(BLOCK)
 _OCTAL = re.compile(rb" *+([0-7]*)[ \0]*")
+_INTEGER, _TIME = re.compile(rb"[+-]?\d+\n"), re.compile(rb"[+-]?\d+(\.\d*)?\n")
+_PAX_NUMBERS = {
+    b"uid": _INTEGER,
+    b"gid": _INTEGER,
+    b"atime": _TIME,
+    b"ctime": _TIME,
+    b"mtime": _TIME,
+}
 _KINDS: dict[bytes, Kind] = {b"0": "regular", b"\0": "regular", b"5": "directory", b"2": "symlink"}
 _REFUSED = {
     b"1": "a hard link",
@@ -38,7 +46,8 @@ _REFUSED = {
 class Header:
     """The header of a tar entry. `name` is not normalized. `mode` holds the 12 permission bits.
 
-    `extended` is true if a PAX header or a GNU long name preceded it.
+    `extended` is true if a PAX header or a GNU long name preceded it. `invalid_number` names a PAX
+    record that this reader does not need, but on which Erlang's fails.
     """
 
     name: str
@@ -47,6 +56,7 @@ class Header:
     mode: int
     target: str = ""
     extended: bool = False
+    invalid_number: str = ""
 
 
 def read_tar(
@@ -161,7 +171,7 @@ def _header(block: bytes, flag: bytes, names: dict[str, str]) -> Header:
     if kind == "symlink":
         target = names.get("linkpath") or _text(block[157:257])
     mode = _number(block[100:108], "mode") & 0o7777
-    return Header(name, kind, size, mode, target, bool(names))
+    return Header(name, kind, size, mode, target, bool(names), names.get("invalid", ""))
 
 
 def _name(block: bytes) -> str:
@@ -197,7 +207,7 @@ def _check_sum(block: bytes) -> None:
 
 
 def _pax(data: bytes) -> dict[str, str]:
-    """Parse the path, linkpath and size records of a PAX header."""
+    """Parse the path, linkpath and size records of a PAX header, and name an `invalid` number."""
     records: dict[str, str] = {}
     seen: set[bytes] = set()
     position = 0
@@ -213,6 +223,8 @@ def _pax(data: bytes) -> dict[str, str]:
         seen.add(key)
         if key in (b"path", b"linkpath", b"size"):
             records[key.decode()] = _long_text(value[:-1])
+        elif key in _PAX_NUMBERS and not _PAX_NUMBERS[key].fullmatch(value):
+            records["invalid"] = key.decode()
         position += length
     return records
 

@@ -60,6 +60,7 @@ class Tarball:
 
     Checksums are 32 raw bytes, and `size` is the file size. `files` lists the contents in archive
     order, and is empty if only the metadata was read. `warnings` are shown to the publisher.
+    `unpack_problem` and `repeated_file` are those of `FileTree`. Only an import may add either.
     """
 
     name: str | None
@@ -70,6 +71,8 @@ class Tarball:
     size: int
     files: tuple[ArchiveEntry, ...] = ()
     warnings: tuple[str, ...] = ()
+    unpack_problem: str = ""
+    repeated_file: str = ""
 
 
 def read(data: Buffer) -> Tarball:
@@ -86,7 +89,7 @@ def read_metadata(data: Buffer) -> Tarball:
 
 
 def read_files(data: bytes) -> Iterator[tuple[ArchiveEntry, bytes]]:
-    """Yield each entry with its content. Raises Malformed, possibly after the last entry."""
+    """Yield each entry with its content, also a repeated file. Raises Malformed, possibly last."""
     archive = _outer_files(memoryview(data))["contents.tar.gz"]
     for entry, chunks in _contents(archive, FileTree()):
         yield entry, b"".join(chunks)
@@ -135,6 +138,8 @@ def _read_view(view: memoryview, *, contents: bool) -> Tarball:
         size=len(view),
         files=tuple(tree.entries),
         warnings=tuple(_warnings(metadata, tree)) if contents else (),
+        unpack_problem=tree.unpack_problem,
+        repeated_file=tree.repeated_file,
     )
 
 

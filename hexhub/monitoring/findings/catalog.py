@@ -149,6 +149,11 @@ SOURCES = (
         Check("upstreams", mirror.check_upstreams, is_per_member=True, if_missing=()),
     ),
     Source("/rules/review", Cost.TABLES, Check("rules", packages.check_rules)),
+    Source(
+        "/packages/limits",
+        Cost.TABLES,
+        Check("packages", packages.check_client_limits, failure_level="note", if_missing=()),
+    ),
     Source("/names/withheld", Cost.TABLES, Check("names", packages.check_withheld_names)),
     Source("/names/clashes", Cost.TABLES, Check("name clashes", packages.check_removed_names)),
     Source(

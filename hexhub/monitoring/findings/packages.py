@@ -1,4 +1,4 @@
-"""Checks of rules and package names."""
+"""Checks of rules, releases and package names."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from hexhub.formats.configuration.rule_names import display_name
 from hexhub.formats.text.shell import format_command
 from hexhub.monitoring.findings.finding import Finding
 
+SHOWN_MAX = 10
 SERVE_AGAIN = "hexhub package allow hexpm/NAME --wins upstream"
 
 
@@ -30,6 +31,24 @@ def check_public_choice(state: dict[str, bool]) -> Iterator[Finding]:
         message = "this hub has public packages, but from 0.12.0 on it refuses new ones by default"
         fix = "hexhub package public refuse, and then allow single names; or to accept all, hexhub package public allow"
         yield Finding("packages", "note", message, fix, "public_packages")
+
+
+def check_client_limits(report: dict[str, Any]) -> Iterator[Finding]:
+    """Report stored releases whose locked builds will fail after a client upgrade."""
+    if rows := report["releases"]:
+        named = (
+            f"{row['package']} {row['version']} ({row['problem']})" for row in rows[:SHOWN_MAX]
+        )
+        more = f", and {len(rows) - SHOWN_MAX} more" * (len(rows) > SHOWN_MAX)
+        message = f"newer Hex clients cannot unpack these releases: {', '.join(named)}{more}"
+        fix = "publish a version within the limits, update its dependents, and retire the old one"
+        yield Finding("packages", "note", message, fix, "client_limits")
+    if count := report["unchecked"]:
+        message = f"releases not yet checked against the limits of newer Hex clients: {count}"
+        fix = (
+            "the leader reads them in the background; if the count stays, run hexhub storage verify"
+        )
+        yield Finding("packages", "note", message, fix)
 
 
 def check_withheld_names(rows: list[dict[str, Any]]) -> Iterator[Finding]:

@@ -23,6 +23,7 @@ class Action:
 # once they are done, and mark their rows in docs/reference/upgrade-notes.md.
 ACTIONS = {
     "mixed_versions": Action(__version__, "membership", "Upgrade the remaining members"),
+    "client_limits": Action("0.13.0", "packages", "Replace releases that newer clients refuse"),
     "public_packages": Action("0.12.0", "packages", "Allow or refuse new public packages"),
     "exposed_keys": Action("0.12.0", "keys", "Revoke the keys that releases contain"),
     "closed_upstream": Action("0.12.0", "settings", "Choose who may read the mirror"),

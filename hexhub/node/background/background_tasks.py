@@ -36,7 +36,7 @@ from hexhub.services.accounts import (
 )
 from hexhub.services.garbage_collection import cache_cleanup, replaced_archives
 from hexhub.services.garbage_collection.removed_objects import Eraser
-from hexhub.services.integrity import audit_chain, table_integrity
+from hexhub.services.integrity import audit_chain, client_limits, table_integrity
 from hexhub.services.limits.rate_limit_sync import LimitExchange
 from hexhub.services.retention import expired_rows, retention
 from hexhub.services.security_checks.advisory_feed import AdvisoryFeed
@@ -65,6 +65,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     )
     yield download_totals.task(store, now)
     yield audit_chain.task(store)
+    yield client_limits.task(store, hub.storage)
     yield from table_integrity.tasks(hub.node, hub.reopen)
     yield Eraser(
         store,

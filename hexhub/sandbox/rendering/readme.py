@@ -13,7 +13,7 @@ from collections import Counter
 from html import escape
 from html.parser import HTMLParser
 from pathlib import PurePosixPath
-from posixpath import normpath
+from posixpath import join, normpath
 from typing import NamedTuple
 from urllib.parse import quote, unquote, urlsplit
 
@@ -192,8 +192,13 @@ class _HtmlRewriter(HTMLParser):
         if _is_external(address):
             return address
         path, mark, fragment = address.partition("#")
-        inside = normpath("/" + self._folder + "/" + unquote(path.partition("?")[0])).lstrip("/")
-        return f"{base}/{quote(inside)}{mark}{fragment}"
+        path = unquote(path.partition("?")[0])
+        inside = normpath(f"/{self._folder}/{path}").lstrip("/")
+        # In a monorepo, such a link leads to another directory of the source repository.
+        written = normpath(join(self._folder, path))
+        is_outside = base == self._files and written.startswith(("/", "../"))
+        query = f"?outside={quote(written)}" * is_outside
+        return f"{base}/{quote(inside)}{query}{mark}{fragment}"
 
 
 def _is_external(address: str) -> bool:

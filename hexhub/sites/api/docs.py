@@ -53,7 +53,7 @@ async def publish(call: Call) -> StreamResponse:
         permissions.require_owner(view, call.actor, repository(call), path["name"], "maintainer")
         approvals.find_any(view, call.viewer, repository(call), path["name"], path["version"])
     async with bodies.spool_upload(call) as spooled:
-        scanned = await parse_in_thread(call, spooled, secret_scanning.check_docs)
+        archive, scanned = await parse_in_thread(call, spooled, secret_scanning.check_docs)
         await secret_scanning.refuse_active_keys(hub, repository(call), path["name"], scanned)
         release = await hub.store.transact_after(
             partial(hub.storage.put, spooled),
@@ -67,9 +67,12 @@ async def publish(call: Call) -> StreamResponse:
             spooled.size,
         )
     if isinstance(release, StagedRelease):
-        return api_approvals.docs_response(call, release)
-    response = responses.empty(201, headers={"Location": render.docs_archive_url(hub, release)})
-    response.headers["Cache-Control"] = "public, max-age=60"
+        response = api_approvals.docs_response(call, release)
+    else:
+        response = responses.empty(201, headers={"Location": render.docs_archive_url(hub, release)})
+        response.headers["Cache-Control"] = "public, max-age=60"
+    if archive.warning:
+        responses.prepend_message(call, archive.warning)
     return response
 
 

@@ -9,7 +9,7 @@ from urllib.parse import quote
 from cluster import View
 from hexhub.domain.accounts import organizations, viewers
 from hexhub.domain.accounts.viewers import Viewer
-from hexhub.domain.catalog import advisories, owners, packages, snippets
+from hexhub.domain.catalog import advisories, declared_sources, owners, packages, snippets
 from hexhub.domain.core import provenance
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.publishing import import_history
@@ -220,6 +220,7 @@ def _package(
             "licenses": list(meta.licenses),
             "links": meta.links,
             "maintainers": list(meta.maintainers),
+            **({"source_url": meta.source.url} if meta.source and meta.source.url else {}),
         },
         "releases": [
             {
@@ -318,6 +319,7 @@ def _release_meta(release: Release) -> Object:
         "app": release.app,
         "build_tools": list(release.build_tools),
         "elixir": release.elixir,
+        **declared_sources.to_metadata(release.meta.source if release.meta else None),
     }
 
 

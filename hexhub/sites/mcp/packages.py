@@ -212,7 +212,9 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
     listed = [f"- {each}" for each in differing[:FILES_MAX]]
     if len(differing) > FILES_MAX:
         listed.append(f"- and {len(differing) - FILES_MAX} more")
-    changelog = await changelogs.render_since(call, after, packs[1], packs[0], before.version)
+    changelog = await changelogs.render_since(
+        call, after, packs[1], packs[0], before.version, is_hosted=shown.ours
+    )
     log = await docs_markdown.convert_html(call, after, str(changelog.html)) if changelog else ""
     return "\n".join(
         [

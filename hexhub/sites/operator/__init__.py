@@ -43,6 +43,7 @@ from hexhub.sites.operator.mirroring import (
     upstreams,
 )
 from hexhub.sites.operator.packages import (
+    client_limits,
     names,
     package_export,
     publishing,
@@ -93,6 +94,7 @@ SUBJECTS = (
     publishing,
     quotas,
     removals,
+    client_limits,
     retention,
     rules,
     scheduled_backups,

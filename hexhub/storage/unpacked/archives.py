@@ -53,8 +53,7 @@ def git_files(archive: bytes) -> Iterator[File]:
 
 
 def _files(archive: bytes) -> Iterator[File]:
-    """Yield regular files and links with safe paths. For duplicate paths, the first entry wins."""
-    seen: set[str] = set()
+    """Yield regular files and links with safe paths. A path can be repeated."""
     left = SIZE_MAX
     try:
         # Decompress here, because tarfile would copy the decompressed data for every entry.
@@ -67,9 +66,8 @@ def _files(archive: bytes) -> Iterator[File]:
                 if left < 0:
                     raise Malformed("too big (uncompressed)")
                 path = _safe_path(member.name)
-                if path is None or path in seen or not (member.isreg() or member.issym()):
+                if path is None or not (member.isreg() or member.issym()):
                     continue
-                seen.add(path)
                 if member.issym():
                     target = member.linkname.encode("utf-8", "replace")
                     yield File(path, target, member.mode, link=True)

@@ -97,16 +97,16 @@ class Pack:
 
     @classmethod
     def build(cls, files: Iterable[File]) -> Pack:
-        """Build a pack in memory. Propagates errors from `files`."""
-        data, rows = bytearray(MAGIC), []
+        """Build a pack in memory. As in a client, a path's last copy wins. Propagates errors."""
+        data, by_path = bytearray(MAGIC), {}
         for name, content, mode, link, raw in files:
             stored, gzipped = (content, False) if raw else _compress(name, content)
             digest = hashlib.sha256(content).hexdigest()[:32]
-            rows.append(
-                PackedFile(name, len(data), len(stored), len(content), gzipped, digest, mode, link)
+            by_path[name] = PackedFile(
+                name, len(data), len(stored), len(content), gzipped, digest, mode, link
             )
             data += stored
-        rows.sort(key=lambda row: row.path)
+        rows = sorted(by_path.values(), key=lambda row: row.path)
         data += msgspec.msgpack.encode(rows) + len(data).to_bytes(TAIL, "big")
         view = memoryview(data)
         return cls(lambda size, offset: bytes(view[offset : offset + size]), len(data))

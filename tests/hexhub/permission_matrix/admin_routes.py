@@ -48,6 +48,7 @@ READ = (
     "GET /names/withheld",
     "GET /networks",
     "GET /notice",
+    "GET /packages/limits",
     "GET /sources",
     "GET /sources/content",
     "GET /upstreams",

@@ -242,7 +242,7 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
 @routes.post("/import/docs", allow=WRITE)
 @Spec(
     idempotent=True,
-    returns="{state: str}",
+    returns="{state: str, warnings~: [str]}",
     query={"repository": str | None},
     ignored_query=("user",),
     upload=True,
@@ -256,25 +256,26 @@ async def import_docs(
         require_unrevoked(call)
         body = await asyncio.to_thread(spooled.read)
         try:
-            await asyncio.to_thread(docs_archive.check, body)
+            warning = (await asyncio.to_thread(docs_archive.check, body)).warning
         except Malformed as error:
             raise Invalid({"tar": str(error)}) from None
         with hub.store.view() as view:
             found = packages.get_release(view, repository, package, version)
         if found is not None and found.docs_checksum == spooled.checksum:
             return {"state": await _restore_object(call, spooled)}
+        value = {"warnings": [warning]} if warning else {}
         if dry_run:
             if found is not None:
                 with hub.store.view() as view:
                     imports.check_docs(view, found, call.now)
-            return {"state": "would be imported"}
+            return value | {"state": "would be imported"}
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_docs,
             *(repository, package, version, spooled.checksum, call.now, import_origin(call)),
             spooled.size,
         )
-    return {"state": "imported"}
+    return value | {"state": "imported"}
 
 
 @routes.post("/import/owner", allow=WRITE)

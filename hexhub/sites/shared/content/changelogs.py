@@ -12,7 +12,7 @@ from hexhub.http.call import Call
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared.catalog import visibility
-from hexhub.sites.shared.content import readmes
+from hexhub.sites.shared.content import file_links, readmes
 from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.sites.shared.urls.url_quoting import quote_path
 from hexhub.storage.unpacked import Pack
@@ -51,20 +51,22 @@ async def render(
         return None
     if notice := readmes.size_notice("changelog", pack, find_path(pack), SIZE_MAX):
         return Changelog(notice, whole=True, address="")
-    return await _render(call, release, pack)
+    return await _render(call, release, pack, is_hosted=found.ours)
 
 
 async def render_since(
-    call: Call, release: Release, after: Pack, before: Pack, since: str
+    call: Call, release: Release, after: Pack, before: Pack, since: str, *, is_hosted: bool
 ) -> Changelog | None:
     """Render the entries after `since`, up to this release. Returns None if there are none."""
     earlier = readmes.read_text(before, find_path(before), SIZE_MAX)
-    found = await _render(call, release, after, since, earlier[1] if earlier else "")
+    found = await _render(
+        call, release, after, since, earlier[1] if earlier else "", is_hosted=is_hosted
+    )
     return found if found and found.html else None
 
 
 async def _render(
-    call: Call, release: Release, pack: Pack, since: str = "", earlier: str = ""
+    call: Call, release: Release, pack: Pack, since: str = "", earlier: str = "", *, is_hosted: bool
 ) -> Changelog | None:
     name = find_path(pack)
     read = readmes.read_text(pack, name, SIZE_MAX)
@@ -94,4 +96,5 @@ async def _render(
             False,
             address,
         )
+    html = await file_links.resolve(call, release, pack, html, is_hosted=is_hosted)
     return Changelog(await package_links.rewrite_sanitized(call, release, html), whole, address)

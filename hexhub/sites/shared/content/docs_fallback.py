@@ -12,9 +12,18 @@ from hexhub.sites.shared.catalog.visibility import VisiblePackage
 from hexhub.sites.shared.content import upstream_docs
 from hexhub.sites.shared.urls import upstream_targets
 from hexhub.sites.shared.urls.docs_urls import DocsTarget
-from hexhub.storage.unpacked import Pack, PackedFile
+from hexhub.storage.unpacked import MAX_WAIT_S, Pack, PackedFile
 
 GUIDE_TYPES = frozenset({"md", "livemd", "cheatmd", "html"})
+IMAGE_TYPES = {
+    "png": "image/png",
+    "jpg": "image/jpeg",
+    "jpeg": "image/jpeg",
+    "gif": "image/gif",
+    "webp": "image/webp",
+    "avif": "image/avif",
+    "svg": "image/svg+xml",
+}
 DEPTH_MAX = 8
 
 
@@ -22,8 +31,17 @@ async def find(
     call: Call, package: VisiblePackage, release: Release, path: str
 ) -> tuple[Pack, PackedFile] | None:
     """Return the file that ExDoc generated from a source path, if the release's docs have it."""
+    pack = await open_docs(call, release, is_hosted=package.ours)
+    entry = locate(pack, path) if pack else None
+    return (pack, entry) if pack and entry else None
+
+
+async def open_docs(
+    call: Call, release: Release, *, is_hosted: bool, max_wait_s: float = MAX_WAIT_S
+) -> Pack | None:
+    """Return a release's documentation, if any. Raises Unavailable while it is being unpacked."""
     checksum = release.docs_checksum
-    if not package.ours:
+    if not is_hosted:
         if not upstream_targets.may_read(call, call.viewer):
             return None
         place = DocsTarget(PUBLIC, release.package, release.version)
@@ -33,9 +51,17 @@ async def find(
             return None
     if checksum is None:
         return None
-    pack = await call.hub.files.unpacked.get("docs", checksum)
-    entries = (pack.entries.get(each) for each in _candidates(PurePosixPath(path)))
-    return next(((pack, entry) for entry in entries if entry is not None), None)
+    return await call.hub.files.unpacked.get("docs", checksum, max_wait_s=max_wait_s)
+
+
+def may_have(path: str) -> bool:
+    """Whether a path names a guide or an image."""
+    return PurePosixPath(path).suffix.lower().lstrip(".") in GUIDE_TYPES | IMAGE_TYPES.keys()
+
+
+def locate(docs: Pack, path: str) -> PackedFile | None:
+    """Return the documentation's copy of a source path."""
+    return next(filter(None, map(docs.entries.get, _candidates(PurePosixPath(path)))), None)
 
 
 def _candidates(path: PurePosixPath) -> list[str]:

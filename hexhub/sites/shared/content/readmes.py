@@ -13,6 +13,7 @@ from hexhub.http.call import Call
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared.catalog import visibility
+from hexhub.sites.shared.content import file_links
 from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.storage.unpacked import Pack, PackedFile
 
@@ -90,6 +91,7 @@ async def render(
         )
     except RenderLimitExceeded as error:
         return Readme(render_source("README", text, isinstance(error, RenderPending)), [])
+    html = await file_links.resolve(call, release, pack, html, is_hosted=found.ours)
     return Readme(await package_links.rewrite_sanitized(call, release, html), addresses)
 
 

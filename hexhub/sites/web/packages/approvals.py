@@ -114,7 +114,9 @@ async def _page(call: Call, *, error_message: str = "", status: int = 200) -> Re
         run_url=provenance.run_url(build_provenance) if build_provenance else None,
         expires_at=row.staged_at + approvals.LIFETIME,
         here_path=approvals.path_of(row),
-        **await diff.diff_context(call, row.release, earlier, after, changelog_since),
+        **await diff.diff_context(
+            call, row.release, earlier, after, changelog_since, is_hosted=True
+        ),
     )
 
 

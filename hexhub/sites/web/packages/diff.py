@@ -111,7 +111,7 @@ async def _diff(call: Call, repository: str, name: str, wanted: str) -> StreamRe
         base=package_paths.package_path(repository, name),
         here_path=package_paths.diff_path(repository, name, old, new),
         public=PUBLIC,
-        **await diff_context(call, after, *packs, old, options),
+        **await diff_context(call, after, *packs, old, options, is_hosted=shown.ours),
     )
 
 
@@ -122,6 +122,8 @@ async def diff_context(
     after: Pack,
     old: str,
     options: DiffOptions = COMPLETE,
+    *,
+    is_hosted: bool,
 ) -> dict[str, Any]:
     """Return the context of `changes.html`, for all changed files or the one in `?file=`.
 
@@ -143,7 +145,9 @@ async def diff_context(
         if options.find:
             differing = await asyncio.to_thread(file_tree.filter_paths, differing, options.find)
         elif old:
-            news = await changelogs.render_since(call, release, after, before, old)
+            news = await changelogs.render_since(
+                call, release, after, before, old, is_hosted=is_hosted
+            )
         changelog_path = changelogs.find_path(after) if news else None
         some = differing[:FILES_MAX]
         changed = await file_diff.compare(

@@ -11,6 +11,7 @@ from typing import Any
 from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup, escape
 
+from hexhub.domain.catalog import declared_sources
 from hexhub.errors import NotFound
 from hexhub.formats.text import source_text
 from hexhub.formats.text.control_characters import for_source
@@ -19,7 +20,8 @@ from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared.catalog import visibility
-from hexhub.sites.shared.content import docs_fallback, packed_files, readmes
+from hexhub.sites.shared.content import docs_fallback, file_links, packed_files, readmes
+from hexhub.sites.shared.content.docs_fallback import IMAGE_TYPES
 from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.sites.shared.urls.url_quoting import quote_path
 from hexhub.sites.web.common import pages
@@ -31,15 +33,6 @@ SNIFF_SIZE = 100_000
 """The number of leading bytes used to detect whether a file is text."""
 RENDER_TIMEOUT_S = 15.0
 """How long an image request waits for its README to render."""
-IMAGE_TYPES = {
-    "png": "image/png",
-    "jpg": "image/jpeg",
-    "jpeg": "image/jpeg",
-    "gif": "image/gif",
-    "webp": "image/webp",
-    "avif": "image/avif",
-    "svg": "image/svg+xml",
-}
 SANDBOX_HEADERS = {
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",
@@ -124,11 +117,15 @@ async def _redirect_to_docs(
     call: Call, shown: visibility.VisiblePackage, release: Release, path: str
 ) -> Response | None:
     """Redirect to the documentation's copy of a guide or an image that is not packaged."""
-    suffix = PurePosixPath(path).suffix.lower().lstrip(".")
-    if suffix not in docs_fallback.GUIDE_TYPES and suffix not in IMAGE_TYPES:
+    if not docs_fallback.may_have(path):
         return None
     if (found := await docs_fallback.find(call, shown, release, path)) is None:
-        return None
+        # The README of a mirrored package links here until its documentation is cached.
+        source = (
+            None if shown.ours else await file_links.find_source(call, release, is_hosted=False)
+        )
+        url = source and declared_sources.file_url(source, path)
+        return pages.redirect(url, status=302) if url else None
     base = package_paths.docs_path(release.repository, release.package, release.version)
     return pages.redirect(base + quote_path(found[1].path), status=302)
 

@@ -10,7 +10,14 @@ from urllib.parse import urlsplit
 from cluster import NoLeader
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility, permissions, viewers
-from hexhub.domain.catalog import downloads, owners, package_history, packages, publishing_rules
+from hexhub.domain.catalog import (
+    declared_sources,
+    downloads,
+    owners,
+    package_history,
+    packages,
+    publishing_rules,
+)
 from hexhub.domain.core import audit, provenance
 from hexhub.domain.publishing import import_history, reviewers, secret_scans
 from hexhub.domain.publishing.releases import REASONS
@@ -32,7 +39,7 @@ from hexhub.schema import (
 )
 from hexhub.sites.shared.catalog import upstream_packages, visibility
 from hexhub.sites.shared.catalog.availability import Availability
-from hexhub.sites.shared.content import changelogs, readmes
+from hexhub.sites.shared.content import changelogs, file_links, readmes
 from hexhub.sites.shared.urls.package_links import LinkResolver
 from hexhub.sites.web.common import chart, history, paging, retention_form, trusted_publishing_form
 from hexhub.sites.web.orgs.organization_publishing import APPROVALS
@@ -64,6 +71,12 @@ async def _readme(
         facts["licenses"] = await upstream_packages.find_licenses(
             call, found.known, release.version
         )
+    source = (
+        await file_links.find_source(call, release, is_hosted=found.ours)
+        if readme or found.ours
+        else None
+    )
+    facts |= {"source": source, "source_link": source and declared_sources.directory_url(source)}
     before = _diff_base(values["available"], release)
     return {"readme": readme.html if readme else None, "before": before, **facts}
 

@@ -57,7 +57,7 @@ def test_every_stricter_case_names_a_golden_archive() -> None:
         (gzip([directory("index.html"), END]), "index.html missing"),
         (gzip([file("a"), symlink("index.html", "a"), END]), "index.html missing"),
         (docs(file("../x")), 'unsafe path: "../x"'),
-        (docs(file("index.html")), 'the path "index.html" appears twice'),
+        (docs(symlink("index.html", "a")), 'the path "index.html" appears twice'),
         *(
             (docs(part), "root file or directory name not allowed to match a semver version")
             for part in (

@@ -171,11 +171,20 @@ def test_setuid_setgid_and_sticky_bits_are_refused(bits: int) -> None:
     assert entries(file("x", mode=bits & 0o777))[0].mode == bits & 0o777
 
 
+def test_the_mode_of_a_directory_is_ignored():
+    assert entries(header("x/", flag=b"5", mode=0o7775))[0].path == "x"
+
+
+def test_the_last_copy_of_a_repeated_file_is_listed():
+    assert [each.size for each in entries(file("a", b"first"), file("./a", b"last"))] == [4]
+
+
 @pytest.mark.parametrize(
     "parts",
     [
-        pytest.param([file("a"), file("a")], id="file twice"),
-        pytest.param([file("a"), file("./a")], id="file twice, spelled differently"),
+        pytest.param([symlink("a", "b"), symlink("./a", "b")], id="link twice"),
+        pytest.param([symlink("a", "b"), file("a")], id="link and file"),
+        pytest.param([file("a"), symlink("a", "b")], id="file and link"),
         pytest.param([directory("a/"), directory("a")], id="directory twice"),
         pytest.param([file("a"), directory("a/")], id="file and directory"),
         pytest.param([file("a"), file("a/b")], id="below a file"),

@@ -97,6 +97,8 @@ def test_an_odd_tarball_is_accepted_only_when_recommended(case: dict[str, Any]) 
     if case["file"] == "metadata_only_name.tar":
         # Missing keys are refused where each has a text of its own.
         assert (read(data).name, read(data).version) == ("x", None)
+    elif case["file"] == "contents_duplicate_entries.tar":
+        assert read(data).repeated_file  # only an import accepts it
     elif case["recommended"] == "accept":
         assert read(data).name
     else:

@@ -92,7 +92,7 @@ def test_external_image_urls_are_never_loaded_directly(address: str) -> None:
 def test_relative_links_stay_inside_the_package() -> None:
     rendered = html("[a](CHANGELOG.md#one) [b](../../../etc/passwd)", "docs/README.md")
     assert 'href="/packages/a/1.0.0/files/docs/CHANGELOG.md#one"' in rendered
-    assert 'href="/packages/a/1.0.0/files/etc/passwd"' in rendered
+    assert 'href="/packages/a/1.0.0/files/etc/passwd?outside=../../etc/passwd"' in rendered
 
 
 def test_readme_ids_are_prefixed_to_avoid_collisions() -> None:

@@ -75,7 +75,7 @@ async def test_non_executable_permission_changes_are_only_summarized(
 
 
 async def test_symlinked_and_plain_text_readmes_are_shown(hub: TestHub, mara: Person) -> None:
-    files = {"docs/intro.md": b"# Hello\n\n[more](more.md)"}
+    files = {"docs/intro.md": b"# Hello\n\n[more](more.md)", "docs/more.md": b""}
     await mara.publish(tarball("oak", "1.0.0", files, links={"README.md": "docs/intro.md"}))
     page = await hub.nobody.get("/packages/oak", Accept="text/html")
     assert b">Hello</h2>" in page.body
