@@ -34,6 +34,7 @@ class Issuer(Record, kw_only=True):
 class Publisher(Record, kw_only=True):
     """A trusted publisher: the claims that a CI job's token must have to publish a package.
 
+    In an organization, `package` may be a pattern or a project (domain/core/name_patterns.py).
     `pinned` holds the source repository's IDs, recorded at first use. `acts_for` owns the keys
     issued to jobs, and is empty until a public package exists. `fetches` lists the organizations
     that jobs may fetch from. domain/accounts/publisher_authority.py evaluates these fields.

@@ -62,7 +62,9 @@ DEFAULT_PERMISSION_NOTE = (
     + " ".join(f"{name}: {label}." for name, label in key_presets.LABELS.items())
     + " --permission adds to it.",
 )
-@click.option("--project", metavar="[ORG/]NAME", help="The project of --preset project.")
+@click.option(
+    "--project", metavar="[ORG/]NAME", help="The project of --preset project; `*` is all."
+)
 @click.option(
     "--package",
     "packages",

@@ -138,6 +138,7 @@ owner_option = click.option(
 
 @publisher.command("add")
 @example("acme/core --claim repository=acme/core --workflow publish.yml")
+@example("'acme/*' --claim repository=acme/libraries --workflow publish.yml")
 @click.argument("package")
 @click.option("--issuer", default="github", show_default=True, help="The issuer's name.")
 @click.option(
@@ -173,8 +174,9 @@ def add_publisher(
 ) -> None:
     """Allow a CI job to publish a package.
 
-    PACKAGE is a name such as acme/core. Use project:acme/shop to allow uploading a project's
-    lock file instead.
+    PACKAGE is a name such as acme/core, or a pattern of private packages such as `acme/*` or
+    `acme/billing_*`. Use project:acme/shop or `project:acme/*` to allow uploading lock files
+    instead.
     """
     pairs = [claim.partition("=") for claim in claims]
     for name, equals, _ in pairs:
@@ -197,11 +199,12 @@ def add_publisher(
 
 
 @publisher.command("list")
+@example("'acme/*'")
 @click.argument("package")
 @as_json
 @click.pass_obj
 def list_publishers(options: Options, package: str, as_json: bool) -> None:
-    """List a package's trusted publishers."""
+    """List the trusted publishers that cover a package, or any package of a pattern."""
     value = options.request("GET", _path(package))
     rows = [
         (
@@ -212,10 +215,11 @@ def list_publishers(options: Options, package: str, as_json: bool) -> None:
             row["environment"] or "",
             _owner_name(row),
             " ".join(f"{name}={each}" for name, each in row.get("grantors", {}).items()),
+            f"{row['repository']}/{row['package']}",
         )
         for row in value
     ]
-    head = ("ID", "ISSUER", "CLAIMS", "WORKFLOW", "ENVIRONMENT", "OWNER", "GRANTORS")
+    head = ("ID", "ISSUER", "CLAIMS", "WORKFLOW", "ENVIRONMENT", "OWNER", "GRANTORS", "PACKAGE")
     show(value, as_json, format_table(rows, head))
 
 

@@ -10,12 +10,12 @@ from typing import TypeAlias
 from cluster import View
 from hexhub.domain.accounts import (
     continued_access,
-    job_publishers,
     organization_keys,
     organizations,
     scopes,
 )
 from hexhub.domain.accounts.continued_access import Loss
+from hexhub.domain.core import name_patterns
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
@@ -121,7 +121,7 @@ def job_repositories(actor: Actor) -> set[str]:
 def is_package_job(actor: Actor) -> bool:
     """Whether the credential is the key of a package's CI job, even one that can only fetch."""
     is_fetch_only = any(
-        grant.fetch_only_reason and not grant.package.startswith(job_publishers.PROJECT)
+        grant.fetch_only_reason and not grant.package.startswith(name_patterns.PROJECT)
         for grant in actor.job
     )
     publishes = any(given.domain == "publish" for given in of_job(actor))
@@ -196,7 +196,9 @@ def _grants(
             return given == domain
         case "repository":
             return given == "repositories" or (given == "repository" and given_resource == resource)
-        case "docs" | "organization" | "publish" | "project" | "feed" | "badge":
+        case "publish" | "project":
+            return given == domain and name_patterns.covers_resource(given_resource, resource)
+        case "docs" | "organization" | "feed" | "badge":
             return given == domain and given_resource == resource
     return False
 
@@ -241,10 +243,9 @@ def require_write(
         return
     if package is None or not allows(actor, "package", package):
         for grant in actor.job:
-            if grant.fetch_only_reason and publishes in (
-                None,
-                f"{grant.repository}/{grant.package}",
-            ):
+            target = f"{grant.repository}/{grant.package}"
+            is_concerned = publishes is None or name_patterns.covers_resource(target, publishes)
+            if grant.fetch_only_reason and is_concerned:
                 raise Unauthenticated(grant.fetch_only_reason)
         signed_in = actor.token is not None and actor.token.session is not None
         raise Unauthenticated(READS_ONLY if signed_in else NOT_AUTHORIZED)
@@ -425,10 +426,10 @@ def _is_outsider(view: View, actor: Actor, repository: str, package: str) -> boo
 def _job_publishes(view: View, actor: Actor, repository: str, package: str) -> bool:
     # The rows are read again because an upload can finish long after it was authenticated.
     return allows(actor, "publish", f"{repository}/{package}") and any(
-        view.get(Publisher, repository, package, grant.publisher_id)
+        view.get(Publisher, repository, grant.package, grant.publisher_id)
         and (repository != PUBLIC or view.get(Owner, PUBLIC, package, grant.owner.name or ""))
         for grant in actor.job
-        if (grant.repository, grant.package) == (repository, package)
+        if grant.covers(repository, package) and not grant.fetch_only_reason
     )
 
 

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, TypeAlias, cast
 
 from cluster import Record, Transaction, View
-from hexhub.domain.accounts import grants, publisher_authority
+from hexhub.domain.accounts import grants, job_publishers, publisher_authority
 from hexhub.domain.accounts.grants import HUB
 from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
@@ -136,7 +136,7 @@ def report_deleted_owner(tx: Transaction, owned: Iterable[Owner], now: datetime)
 def _find_for_package(
     view: View, repository: str, package: str, now: datetime, readers: str | None = None
 ) -> Iterator[ChangeNotice]:
-    for row in view.scan(Publisher, repository, package):
+    for row in job_publishers.list_covering(view, repository, package):
         if PUBLISH in _access(view, row, now):
             yield _describe_working(view, row, readers)
 

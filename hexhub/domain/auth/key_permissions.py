@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from cluster import View
 from hexhub.domain.accounts import organizations, permissions, users
-from hexhub.domain.core import cluster_version, validation
+from hexhub.domain.core import cluster_version, name_patterns, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Forbidden, Invalid
@@ -52,6 +52,10 @@ def parse_requested(view: View, owner: str, requested: object) -> tuple[Permissi
     require_combinable(given)
     if permissions.PUBLIC_RELEASES in given:  # an older member would read it as `releases`
         cluster_version.require_migrated(view, "keys that publish only public packages")
+    if any(
+        each.domain == "project" and name_patterns.is_pattern(str(each.resource)) for each in given
+    ):
+        cluster_version.require_migrated(view, "keys for several projects")
     return given
 
 
@@ -176,7 +180,7 @@ def _access_problem(view: View, owner: str, domain: Domain, resource: str | None
         organization, _, project = str(resource).partition("/")
         if (domain == "project") != bool(project):
             return "write it as ORGANIZATION/PROJECT" if domain == "project" else NO_ACCESS
-        if project and (problem := validation.project_name(project)):
+        if project and (problem := validation.project_name(name_patterns.to_example(project))):
             return f"no project can have this name: {problem}"
         allowed = (
             organization == name

@@ -84,7 +84,7 @@ def _job_grants(view: View, owner: Actor, key: Key, now: datetime) -> list[JobGr
             row.package,
             row.id,
             tuple(
-                each for each in job_keys.permissions_of(view, row, event, now) if each in issued
+                job_publishers.select_issued(job_keys.permissions_of(view, row, event, now), issued)
             ),
             grants.creator(view, row.created_by, row.created_at),
             owner,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from hexhub.domain.core import name_patterns
 from hexhub.schema import Key, Permission, Token, User
 
 CLI_CLIENT_ID = "b3f1c6d2-7a94-4e08-8c5b-2d6e9f0a41c7"
@@ -16,12 +17,17 @@ class JobGrant:
 
     repository: str
     package: str
+    """The publisher's target, which may be a pattern or a project."""
     publisher_id: str
     permissions: tuple[Permission, ...]
     creator: str
     owner: Actor
     """The account to which the job's changes are attributed, with that account's key row."""
     fetch_only_reason: str | None = None
+
+    def covers(self, repository: str, package: str) -> bool:
+        """Whether the publisher is configured for this package. The job may still lack it."""
+        return self.repository == repository and name_patterns.covers(self.package, package)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +65,7 @@ class Actor:
     def acting_on(self, repository: str, package: str | None) -> Actor:
         """Attribute a CI job to the owner of this package. Permissions do not change."""
         nearby = [grant for grant in self.job if grant.repository == repository]
-        matching = [grant for grant in nearby if grant.package == package] or nearby
+        matching = [grant for grant in nearby if grant.covers(repository, package or "")] or nearby
         if not matching or self.token is not None:
             return self
         creators = tuple(grant.creator for grant in matching)

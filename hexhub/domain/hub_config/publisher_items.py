@@ -118,7 +118,7 @@ def _source_of(view: View, name: Name, value: Any) -> tuple[str, str, str]:
     issuer = value.get("issuer", ci_claims.GITHUB)
     kind = next((row.kind for row in issuers.list_all(view) if row.name == issuer), None)
     about = kind and ci_claims.identity(kind, value["claims"])
-    return name[1], issuer, about or ""
+    return removed_publishers.to_source(name[0], name[1], issuer, about or "")
 
 
 def put(

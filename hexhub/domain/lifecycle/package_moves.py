@@ -9,7 +9,13 @@ from typing import Literal
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import grants, organizations, publisher_authority, sso_confirmation
+from hexhub.domain.accounts import (
+    grants,
+    job_publishers,
+    organizations,
+    publisher_authority,
+    sso_confirmation,
+)
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import (
     advisories,
@@ -200,9 +206,13 @@ def _switch(
     for row in publishers.of_package(tx, target, name):
         lost = (each for each in fetched.get(row.id, ()) if each not in row.fetches)
         dropped += [f"access of publisher {row.about or row.issuer} to {each}" for each in lost]
+    left = job_publishers.list_covering(tx, repository, name)
+    dropped += [
+        f"publisher {row.about or row.issuer} of {repository}/{row.package}" for row in left
+    ]
     result = MovedGrants(
         [row.username for row in owners.all_of(tx, moved)],
-        [row.about or row.issuer for row in publishers.of_package(tx, target, name)],
+        [row.about or row.issuer for row in job_publishers.list_covering(tx, target, name)],
         dropped,
         *moved_settings.move(tx, origin, repository, name, target, former_publishers, now),
     )

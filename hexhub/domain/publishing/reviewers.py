@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from hexhub.domain.accounts import (
     approvals_eligibility,
     grants,
+    job_publishers,
     permissions,
     users,
 )
@@ -15,10 +16,11 @@ from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import governance
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
+from hexhub.domain.core.name_patterns import PROJECT
 from hexhub.domain.publishing import ci_starters
 from hexhub.domain.trusted_publishing import ci_logins
 from hexhub.formats.text.shell import format_command
-from hexhub.schema import Publisher, StagedRelease
+from hexhub.schema import Publisher, PublishingRules, StagedRelease
 
 if TYPE_CHECKING:
     from cluster import View
@@ -117,14 +119,21 @@ def of_release(view: View, row: StagedRelease) -> Review:
 
 def find_ci_shortages(view: View, repository: str, package: str = "") -> list[CiShortage]:
     """Return the first few for a package, or for an organization's packages. Use a thread."""
-    prefixes = [(repository, package)] if package else governance.key_prefixes(view, repository)
+    names = {(repository, package)}
+    if not package:  # a pattern stands for the packages without rules of their own
+        prefixes = list(governance.key_prefixes(view, repository))
+        names = {
+            (r.repository, r.package) for each in prefixes for r in view.scan(Publisher, *each)
+        }
+        names |= {(r.repository, r.package) for r in view.scan(PublishingRules, repository)}
     # One job is accountable to every publisher that it matches.
     authors: dict[tuple[str, str, str, str | None], set[str]] = {}
-    for row in (row for prefix in prefixes for row in view.scan(Publisher, *prefix)):
-        if ":" not in row.package:  # a project has no releases
+    for where, name in sorted(names):
+        has_releases = not name.startswith(PROJECT)
+        for row in job_publishers.list_covering(view, where, name) if has_releases else ():
             creator = grants.creator(view, row.created_by, row.created_at)
             behind = Actor(creators=(creator, row.acts_for))
-            key = (row.repository, row.package, row.issuer, row.about)
+            key = (where, name, row.issuer, row.about)
             authors.setdefault(key, set()).update(behind.accountable)
     found: dict[str, CiShortage] = {}
     for (where, name, *_), barred in authors.items():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from cluster import View
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import job_publishers, permissions
 from hexhub.errors import OauthRefused
 from hexhub.schema import Permission, Publisher
 
@@ -35,7 +35,7 @@ def resolve(view: View, requested: Permission) -> Permission:
 def is_named_by(row: Publisher, wanted: Permission) -> bool:
     """Whether a publisher is configured to give its jobs this permission."""
     if wanted.domain == "publish":
-        return wanted.resource == f"{row.repository}/{row.package}"
+        return job_publishers.includes(job_publishers.main_permission(row), wanted)
     return wanted.resource in row.fetches
 
 

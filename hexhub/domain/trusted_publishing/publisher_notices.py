@@ -8,12 +8,12 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hexhub.domain.accounts import grants, publisher_authority, stopped_publishers
+from hexhub.domain.accounts import grants, job_publishers, publisher_authority, stopped_publishers
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core import change_notices, managed_items
+from hexhub.domain.core import change_notices, managed_items, name_patterns
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
 from hexhub.domain.trusted_publishing import ci_claims, config_values
-from hexhub.schema import Publisher
+from hexhub.schema import Package, Publisher, PublishingRules
 
 if TYPE_CHECKING:
     from cluster import Transaction, View
@@ -22,7 +22,7 @@ REF_PATTERN = re.compile(r"[\s*?\[,]")
 
 
 def report_addition(tx: Transaction, row: Publisher) -> None:
-    """Warn about an intended wildcard, and about publishers that bypass the new restrictions."""
+    """Warn about an intended wildcard, and about restrictions that a broader publisher bypasses."""
     if any("*" in value for value in row.claims.values()):
         text = "A claim matches only its exact value: `*` is not a wildcard."
         change_notices.add(tx, ChangeNotice(NoticeKind.LITERAL_CLAIM, text))
@@ -67,26 +67,43 @@ def report_problems(tx: Transaction, row: Publisher, now: datetime) -> None:
         change_notices.add(tx, notice)
 
 
-def _find_lockout(view: View, repository: str, package: str) -> Iterator[ChangeNotice]:
-    is_required = publishing_rules.trusted_only(view, repository, package)
-    if is_required and not any(view.scan(Publisher, repository, package)):
-        yield ChangeNotice(
-            NoticeKind.LAST_PUBLISHER,
-            f"{repository}/{package} accepts releases only from trusted publishers, "
-            "and this is the last one.",
-            "Publishing will fail until you add a publisher or allow owners to publish.",
-        )
+def _find_lockout(view: View, repository: str, target: str) -> Iterator[ChangeNotice]:
+    names = {target}
+    if name_patterns.is_pattern(target):
+        names = {row.name for row in view.scan(Package, repository) if row.trusted_only}
+        names |= {row.package for row in view.scan(PublishingRules, repository)}
+    for package in sorted(name for name in names if name_patterns.covers(target, name)):
+        is_required = publishing_rules.trusted_only(view, repository, package)
+        if is_required and not job_publishers.list_covering(view, repository, package):
+            yield ChangeNotice(
+                NoticeKind.LAST_PUBLISHER,
+                f"{repository}/{package} accepts releases only from trusted publishers, "
+                "and this is the last one.",
+                "Publishing will fail until you add a publisher or allow owners to publish.",
+            )
 
 
 def _find_broader(view: View, added: Publisher) -> Iterator[ChangeNotice]:
-    for row in view.scan(Publisher, added.repository, added.package):
-        if row.issuer == added.issuer and _covers(row, added) and not _covers(added, row):
-            grant = grants.from_publisher(view, row)
+    for row in job_publishers.list_overlapping(view, added.repository, added.package):
+        grant = grants.from_publisher(view, row)
+        has_added_packages = name_patterns.covers(row.package, added.package)
+        admits_added_jobs = row.issuer == added.issuer and _covers(row, added)
+        if has_added_packages and admits_added_jobs and not _covers(added, row):
             yield ChangeNotice(
                 NoticeKind.BROADER_PUBLISHER,
                 f"A broader publisher still matches jobs without the new restrictions: {grant.name}.",
                 f"To remove it, run: {grant.command}",
             )
+        elif name_patterns.is_pattern(added.package) and not admits_added_jobs:
+            # Tightening a pattern, or adding a second source for it, bypasses nothing.
+            is_looser = row.issuer == added.issuer and _covers(added, row)
+            if is_looser or not has_added_packages:
+                yield ChangeNotice(
+                    NoticeKind.BROADER_PUBLISHER,
+                    f"The publisher for {added.repository}/{added.package} bypasses a stricter "
+                    f"one: {grant.name}.",
+                    "To prevent that, replace it with a longer prefix or the same restrictions.",
+                )
 
 
 def _find_remaining(
@@ -98,11 +115,13 @@ def _find_remaining(
             continue
         if publisher_authority.owner_problem(view, row, now):
             continue
-        is_same_package = (row.repository, row.package) == (ended.repository, ended.package)
-        is_covered = _covers(row, ended)
-        is_replacement = (
-            is_same_package and row.id > ended.id and row.created_by != ended.created_by
+        is_same_package = row.repository == ended.repository and (
+            name_patterns.covers(row.package, ended.package)
+            or name_patterns.covers(ended.package, row.package)
         )
+        is_covered = _covers(row, ended)
+        is_changed = (row.created_by, row.package) != (ended.created_by, ended.package)
+        is_replacement = is_same_package and row.id > ended.id and is_changed
         # A removal is expected to leave a stricter publisher, and those of other packages.
         is_expected = is_replacement or not (fetched or (is_same_package and is_covered))
         if is_same_package and not fetched:

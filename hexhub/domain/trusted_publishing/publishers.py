@@ -1,29 +1,35 @@
 """Trusted publishers: CI jobs that publish a package without a stored secret.
 
 A job exchanges the token signed by its CI system for a 30-minute key. The key publishes packages
-whose publishers match the job, and fetches from the repositories that those publishers name.
+whose publishers match the job, and fetches from the repositories that those publishers name. In an
+organization, a publisher's `package` may be a pattern (`domain/core/name_patterns.py`).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from operator import attrgetter
 from typing import Any
 
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import effective_credentials, permissions, publisher_authority
-from hexhub.domain.accounts.job_publishers import PROJECT
+from hexhub.domain.accounts import (
+    effective_credentials,
+    job_publishers,
+    permissions,
+    publisher_authority,
+)
 from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core import audit, audit_params, validation
+from hexhub.domain.core import audit, audit_params, cluster_version, name_patterns, validation
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
-from hexhub.domain.projects import projects
+from hexhub.domain.core.name_patterns import PROJECT, is_pattern
 from hexhub.domain.trusted_publishing import (
     ci_claims,
     issuers,
@@ -33,6 +39,7 @@ from hexhub.domain.trusted_publishing import (
 )
 from hexhub.domain.trusted_publishing.ci_claims import ExpectedClaims
 from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
+from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import (
     PUBLIC,
     Issuer,
@@ -54,6 +61,7 @@ PUBLISHERS_MAX = 50
 CLAIMS_MAX = 10
 TEXT_LENGTH_MAX = 255
 OWNER = re.compile(r"(?:(user|org):)?([\w.-]{1,255})", re.ASCII)
+_AGE = attrgetter("created_at")
 
 
 class AlreadyUsed(Unauthenticated):
@@ -76,7 +84,7 @@ class NotGranted:
 
 
 def of_package(view: View, repository: str, package: str) -> list[Publisher]:
-    """The publishers of a package, oldest first."""
+    """The publishers with exactly this package or pattern, oldest first."""
     return list(view.scan(Publisher, repository, package))
 
 
@@ -84,17 +92,21 @@ def find(view: View, repository: str, package: str, id: str) -> Publisher:
     """Return one publisher. Raises NotFound."""
     row = view.get(Publisher, repository, package, id)
     if row is None:
+        for each in job_publishers.list_covering(view, repository, package):
+            if each.id == id:
+                pattern = quote_argument(f"{repository}/{each.package}")
+                raise NotFound(f"the publisher {id} also covers other names: specify {pattern}")
         raise NotFound(f"no publisher {id} of {package}")
     return row
 
 
 def pending(view: View, organization: str) -> list[Publisher]:
-    """Return an organization's publishers for packages that are not published yet."""
+    """Return an organization's publishers for patterns, and for packages without a release."""
     return [
         row
         for row in view.scan(Publisher, organization)
         if view.get(Package, organization, row.package) is None
-        and not row.package.startswith(PROJECT)
+        and (is_pattern(row.package) or not row.package.startswith(PROJECT))
     ]
 
 
@@ -156,20 +168,20 @@ def build(
     """Validate a publisher with the default owner and the caller's grants, without storing it.
 
     A private package need not exist yet. With `expected`, neither does a public one, but jobs can
-    publish it only after its first manual release.
+    publish it only after its first manual release. A pattern is no package, and has no owners, so
+    it needs an administrator of the organization.
     """
     exists = view.get(Package, repository, package) is not None
     if not origin.operator:
         permissions.require_owner(view, origin.actor, repository, package, "full")
     if not exists:
+        if repository == PUBLIC and is_pattern(package):
+            raise Invalid({"name": "a pattern covers only private packages: write ORGANIZATION/*"})
         if repository == PUBLIC and not expected:
             raise NotFound(f"no package {package}: publish its first release manually")
         if repository != PUBLIC and view.get(Organization, repository) is None:
             raise NotFound(f"no organization {repository}")
-        if package.startswith(PROJECT):
-            package = PROJECT + projects.project_name(package.removeprefix(PROJECT))
-        else:
-            validation.check({"name": validation.new_package_name(package, repository)})
+        package = _parse_target(view, repository, package)
     if not isinstance(issuer, str):
         raise Invalid({"issuer": "must be the name of an issuer"})
     by = issuers.find(view, issuer)
@@ -196,12 +208,52 @@ def build(
     return publisher_authority.with_default_owner(view, row, now)
 
 
+def _parse_target(view: View, repository: str, given: str) -> str:
+    """Validate the name or pattern of a publisher's packages or projects. Raises Invalid."""
+    is_project = given.startswith(PROJECT)
+    target = given.lower() if is_project else given
+    example = name_patterns.to_example(target.removeprefix(PROJECT))
+    field = "project" if is_project else "name"
+    if name_patterns.WILDCARD in example:
+        raise Invalid({field: "can have one *, at the end, such as billing_*"})
+    if is_project:
+        validation.check({field: validation.project_name(example)})
+    else:
+        validation.check({field: validation.new_package_name(example, repository)})
+    if is_pattern(target):  # an older member would refuse its jobs, and omit it from its reports
+        cluster_version.require_migrated(view, "a trusted publisher for several names")
+    return target
+
+
+def _inherit_pins(same_source: Sequence[Publisher]) -> list[Publisher]:
+    """Give each unpinned publisher of one source the IDs of its package's other publishers.
+
+    A pattern shares IDs with all of its organization's publishers, in both directions. The oldest
+    publisher's IDs apply, because later ones may belong to the name's next owner.
+    """
+    of_package: dict[tuple[str, str], Publisher] = {}
+    of_owner: dict[str, Publisher] = {}
+    of_pattern: dict[str, Publisher] = {}
+    for row in sorted((each for each in same_source if each.pinned), key=_AGE):
+        of_package.setdefault((row.repository, row.package), row)
+        of_owner.setdefault(row.acts_for, row)
+        if is_pattern(row.package):
+            of_pattern.setdefault(row.acts_for, row)
+
+    def inherit(row: Publisher) -> Publisher:
+        of_organization = of_owner if is_pattern(row.package) else of_pattern
+        donors = of_package.get((row.repository, row.package)), of_organization.get(row.acts_for)
+        oldest = min(filter(None, donors), key=_AGE, default=row)
+        return msgspec.structs.replace(row, pinned=oldest.pinned)
+
+    return [row if row.pinned else inherit(row) for row in same_source]
+
+
 def insert(tx: Transaction, origin: Origin, row: Publisher) -> Publisher:
     """Store and audit a publisher that `build` validated, with the IDs pinned for its source."""
     # Without the pinned IDs, whoever registers the repository's name next could publish.
-    for old in of_package(tx, row.repository, row.package):
-        if old.pinned and (old.issuer, old.about) == (row.issuer, row.about):
-            row = msgspec.structs.replace(row, pinned=old.pinned)
+    if row.about:  # a generic issuer has no IDs
+        row = _inherit_pins([*tx.find(Publisher, "job", row.issuer, row.about), row])[-1]
     tx.put(row)
     removed_publishers.forget(tx, row)
     audit_change(tx, origin, "publisher.add", row, row.created_at)
@@ -416,6 +468,8 @@ def restrict(
     """Set whether a package accepts releases from trusted publishers only."""
     if not origin.operator:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
+    if is_pattern(package):
+        raise Invalid({"only": "applies to one package: repeat it for each name"})
     row = tx.get(Package, repository, package)
     current = publishing_rules.trusted_only(tx, repository, package)
     # The restriction belongs to the name: it can precede the first release and outlive the last.
@@ -423,7 +477,7 @@ def restrict(
         raise NotFound
     if row is None and repository == PUBLIC and not origin.operator:
         raise NotFound
-    if only and not of_package(tx, repository, package):
+    if only and not job_publishers.list_covering(tx, repository, package):
         raise Invalid({"only": "add a publisher first, or no one could publish"})
     if current != only:
         save_restriction(tx, origin, repository, package, only, now)
@@ -450,20 +504,13 @@ def provenance(issuer: Issuer, claims: Mapping[str, Any]) -> Provenance:
 def _candidate_publishers(view: View, issuer: Issuer, claims: Mapping[str, Any]) -> list[Publisher]:
     """Return the publishers for the job's source, or all of a generic issuer, oldest first.
 
-    One without pinned IDs receives those of its package's other publishers.
+    One without pinned IDs inherits them.
     """
     about = ci_claims.identity(issuer.kind, claims)
     if about is None and issuer.kind != ci_claims.GENERIC:
         return []
     found = view.find(Publisher, "job", issuer.name, about or "")
-    rows = sorted(found, key=lambda row: row.created_at)
-    pins = {(row.repository, row.package): row.pinned for row in rows if row.pinned}
-    return [
-        msgspec.structs.replace(
-            row, pinned=row.pinned or pins.get((row.repository, row.package), {})
-        )
-        for row in rows
-    ]
+    return _inherit_pins(sorted(found, key=_AGE))
 
 
 def _no_match_message(issuer: Issuer, claims: Mapping[str, Any], only: Permission | None) -> str:
@@ -485,7 +532,9 @@ def _key(
 ) -> Key:
     """The key row for the matching publishers of one owner."""
     event = ci_claims.restricted_event(issuer.kind, claims)
-    granted = (each for row in rows for each in job_keys.permissions_of(view, row, event, now))
+    granted = [each for row in rows for each in job_keys.permissions_of(view, row, event, now)]
+    if only is not None:
+        granted = job_publishers.select_issued(granted, {only})
     source = provenance(issuer, claims)
     return Key(
         lookup=job_keys.row_lookup(secret_hash[:32], position),
@@ -494,7 +543,7 @@ def _key(
         name=f"{source.repository or issuer.name} job {source.run or secret_hash[:6]}"[
             :TEXT_LENGTH_MAX
         ],
-        permissions=tuple(each for each in dict.fromkeys(granted) if only in (None, each)),
+        permissions=tuple(dict.fromkeys(granted)),
         made_by=rows[0].created_by,
         publishers=tuple(map(job_keys.reference, rows)),
         provenance=source,

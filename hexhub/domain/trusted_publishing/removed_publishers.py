@@ -8,6 +8,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import grants, publisher_authority, sso_confirmation
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.core.managed_items import get_managed, managed_row
+from hexhub.domain.core.name_patterns import is_pattern
 from hexhub.domain.trusted_publishing.config_values import name_of
 from hexhub.schema import AppliedPart, Membership, Publisher, User
 
@@ -81,8 +82,13 @@ def _is_stopped(view: View, row: Publisher, now: datetime) -> bool:
     return any(publisher_authority.find_problems(view, row, now))
 
 
+def to_source(repository: str, package: str, issuer: str, about: str) -> tuple[str, str, str]:
+    """Name a source's marks. They follow a package to other repositories, but a pattern never moves."""
+    return f"{repository}/{package}" if is_pattern(package) else package, issuer, about
+
+
 def _source(row: Publisher) -> tuple[str, str, str]:
-    return row.package, row.issuer, row.about or ""
+    return to_source(row.repository, row.package, row.issuer, row.about)
 
 
 def _forget_source(tx: Transaction, kind: str, row: Publisher) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import job_publishers, permissions
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.http import responses
 from hexhub.http.call import Call
@@ -24,12 +24,12 @@ def _shown(row: Publisher) -> dict[str, object]:
 @routes.get("/packages/{name}/publishers", allow=access.FULL_OWNER)
 @routes.get("/repos/{repository}/packages/{name}/publishers", allow=access.FULL_OWNER)
 async def index(call: Call) -> StreamResponse:
-    """Every publisher of a package."""
+    """Every publisher of a package, including those whose pattern covers it."""
     where, name = repository(call), call.path["name"]
     with call.hub.store.view() as view:
         permissions.require_credentials(call.actor)
         permissions.require_owner(view, call.actor, where, name, "full")
-        value = [_shown(row) for row in publishers.of_package(view, where, name)]
+        value = [_shown(row) for row in job_publishers.list_overlapping(view, where, name)]
     return responses.resource(call, value)
 
 

@@ -5,6 +5,10 @@
    publisher by name.
 3. A move into an organization drops each publisher that acts for a user outside it, whether that
    user, the operator or hub.yaml added it.
+4. A pattern's job reaches exactly the packages and projects that its working publishers cover, whether it
+   requests all permissions or one. A pattern covers one repository, and either packages or projects.
+5. Only an organization's administrators add a pattern. It acts for the organization, never moves
+   with a package, and admits no new owner of a source that the organization has pinned.
 
 Each sequence runs in a transaction that is discarded, so all start from the same hub.
 """
@@ -16,7 +20,8 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
-from itertools import count
+from fnmatch import fnmatchcase
+from itertools import count, product
 from random import Random
 
 import msgspec
@@ -41,10 +46,15 @@ from tests.hexhub.packages import package
 
 USERS, ORGANIZATIONS = ("ann", "bob", "cyd", "root"), ("acme", "beta")
 PUBLISH, STEPS = "publish", 24
+PATTERNS = ("*", "c*", "core*", "fresh_*", "project:*", "project:c*")
+TARGETS = tuple(
+    product((s.PUBLIC, *ORGANIZATIONS), ("acorn", "birch", "cedar", "core", "fresh", "fresh_one"))
+)
+"""Each is tried as a package and as a project. `fresh_one` never exists."""
 EVENTS = (
     *("suspend", "resume", "block", "sign_in", "add_owner", "remove_owner", "apply") * 3,
     *("transfer", "move", "export", "add", "remove", "join", "leave", "reassign") * 2,
-    *("delete", "revoke", "edit", "prune", "first_release"),
+    *("delete", "revoke", "edit", "prune", "first_release", "add_pattern", "add_pattern"),
 )
 
 
@@ -176,7 +186,9 @@ class World:
             and not self.tx.get(s.Membership, target, each.acts_for.removeprefix("user:"))
         ]
         working = [each for each in outsiders if not owner_problem(self.tx, each, self.now)]
+        patterns = self.patterns()
         assert self.do(package_moves.move, row.repository, row.name, target).job is None
+        assert self.patterns() == patterns
         adopted = [e for e in outsiders if self.tx.get(s.Publisher, target, row.name, e.id)]
         assert not adopted, f"{target} adopted {adopted}"
         origins = tuple(
@@ -184,6 +196,9 @@ class World:
             for each in working
         )
         return Event(f"move {row.name} {target}", moved=(row.repository, target), outsiders=origins)
+
+    def patterns(self):
+        return [row for row in self.tx.scan(s.Publisher) if "*" in row.package]
 
     def first_release(self):
         if any(row.name == "fresh" for row in self.tx.scan(s.Package)):
@@ -206,6 +221,22 @@ class World:
         publishers.add(self.tx, origin, *arguments, self.now)
         self.sources.append(claims["repository"])
         return Event(f"add {row.name} by {origin.by} {fetches}", named=frozenset(claims.values()))
+
+    def add_pattern(self):
+        """Half of the patterns reuse a source, whose other publishers may be stopped or pinned."""
+        where = self.random.choice([s.PUBLIC, *ORGANIZATIONS * 2])
+        pattern = self.random.choice(PATTERNS)
+        (claims, fetches), user = self.new_entry(), self.user()
+        if self.sources and self.random.random() < 0.5:
+            claims = {"repository": self.random.choice(self.sources)}
+        origin = self.random.choice([self.origin(), Origin(Actor(user=user))])
+        arguments = (where, pattern, "github", claims, None, None, fetches)
+        row = publishers.add(self.tx, origin, *arguments, self.now)
+        assert origin.operator or organizations.role_of(self.tx, where, user.username) == "admin"
+        assert where != s.PUBLIC
+        if row.about not in self.sources:
+            self.sources.append(row.about)
+        return Event(f"add_pattern {where}/{pattern} by {origin.by}", named=frozenset([row.about]))
 
     def add_before_the_first_release(self):
         claims, fetches = self.new_entry()
@@ -277,12 +308,17 @@ class World:
         """Delete the entries of the stopped publishers. Earlier files still have them."""
         self.export()
         self.apply_file(self.files[-1])
-        rows = self.tx.scan(s.Publisher)
-        stopped = {row.about for row in rows if any(find_problems(self.tx, row, self.now))}
+        stopped = {
+            (row.repository, row.package, row.about)
+            for row in self.tx.scan(s.Publisher)
+            if any(find_problems(self.tx, row, self.now))
+        }
         file = copy.deepcopy(self.files[-1])
-        for part in (file, *file["organizations"].values()):
-            for jobs in part["publishers"].values():
-                jobs[:] = [each for each in jobs if each["claims"]["repository"] not in stopped]
+        for where, part in ({s.PUBLIC: file} | file["organizations"]).items():
+            for name, jobs in part["publishers"].items():
+                jobs[:] = [
+                    e for e in jobs if (where, name, e["claims"]["repository"]) not in stopped
+                ]
         self.apply_file(file, prune=True)
 
     def apply_file(self, file, *, prune=False):
@@ -296,19 +332,54 @@ class World:
 
     # Jobs
 
-    def run_job(self, source):
-        """Return what a job can do: `publish`, and the repositories that it can fetch from."""
-        claims = {"repository": source, "repository_id": "1", "repository_owner_id": "1"}
+    def exchange(self, source, only=None, repository_id="1"):
+        claims = {"repository": source, "repository_id": repository_id, "repository_owner_id": "1"}
         claims |= {"event_name": "push", "environment": "release"}
         secret = f"{next(self.serial):032}" * 2
         token = s.SpentToken(id=secret, expires_at=self.now)
-        publishers.exchange(self.tx, Origin(), issuers.GITHUB, claims, token, secret, self.now)
-        job = principals.of_key(self.tx, job_keys.rows_of_secret(self.tx, secret[:32]), self.now)
+        arguments = (issuers.GITHUB, claims, token, secret, self.now, None, only)
+        publishers.exchange(self.tx, Origin(), *arguments)
+        return principals.of_key(self.tx, job_keys.rows_of_secret(self.tx, secret[:32]), self.now)
+
+    def run_job(self, source):
+        """Return what a job can do: `publish`, and the repositories that it can fetch from."""
+        job = self.exchange(source)
+        if rows := [row for row in self.patterns() if row.about == source]:
+            covered = self.covered_by(source)
+            assert self.reached_by(job) == covered, source
+            assert all(row.acts_for == f"org:{row.repository}" for row in rows)
+            assert self.exchange(source, repository_id="2") is None
+            where, name = TARGETS[next(self.serial) % len(TARGETS)]
+            scoped = self.exchange(source, s.Permission(domain=PUBLISH, resource=f"{where}/{name}"))
+            assert self.reached_by(scoped) == covered & {(where, name)}, (source, where, name)
         if job is None:
             return set()
         found = {name for name in ORGANIZATIONS if permissions.may_fetch(self.tx, job, name, None)}
-        if any(permissions.may_publish(self.tx, job, g.repository, g.package) for g in job.job):
+        if rows or any(
+            permissions.may_publish(self.tx, job, g.repository, g.package) for g in job.job
+        ):
             found.add(PUBLISH)
+        return found
+
+    def covered_by(self, source):
+        """The targets that a source's working publishers name, derived without the hub's matching."""
+        rows = [row for row in self.tx.scan(s.Publisher) if row.about == source]
+        return {
+            (where, kind + name)
+            for row in rows
+            if not owner_problem(self.tx, row, self.now)
+            for kind in ["project:" if row.package.startswith("project:") else ""]
+            for where, name in TARGETS
+            if where == row.repository and fnmatchcase(kind + name, row.package)
+        }
+
+    def reached_by(self, job):
+        found = set()
+        for where, name in TARGETS if job else ():
+            if permissions.may_publish(self.tx, job, where, name):
+                found.add((where, name))
+            if permissions.allows(job, "project", f"{where}/{name}"):
+                found.add((where, f"project:{name}"))
         return found
 
     def accounts_of(self, source):
@@ -329,7 +400,7 @@ def entries(file):
 def run(tx, hub, seed, job_rate, trace):
     """Append each event and the results of the jobs that follow it. All jobs run at the end."""
     world, jobs = World(tx, hub, seed), Random(-seed)
-    first = ("add_before_the_first_release", *["add"] * 5, "export")
+    first = ("add_before_the_first_release", *["add"] * 5, "add_pattern", "export")
     names = (*first, *[None] * STEPS)
     for position, name in enumerate(names, 1):
         event = world.step(name)
@@ -402,6 +473,7 @@ async def test_jobs_and_side_effects_never_restart_a_publisher(hub):
     seen = await check(hub, range(1, 151))
     stops = ("suspend", "block", "remove_owner", "transfer", "move", "delete", "leave", "revoke")
     restarts = ("resume", "sign_in", "add_owner", "reassign", "apply", "first_release")
+    assert "restart after add_pattern" in seen
     assert {f"stop after {each}" for each in stops} <= seen.keys()
     assert {f"restart after {each}" for each in restarts} <= seen.keys()
     assert {f"outsider of {each}" for each in ("user", "operator", "hub.yaml")} <= seen.keys()

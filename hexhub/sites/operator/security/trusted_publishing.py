@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts import job_publishers, viewers
 from hexhub.domain.trusted_publishing import issuers, publishers, reassignment
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -68,10 +68,10 @@ async def test_issuer(call: Call) -> object:
 @routes.get("/publishers/{repository}/{package}", allow=READ)
 @Spec(returns=[PUBLISHER], paginated=True)
 async def list_publishers(call: Call) -> object:
-    """The publishers of a package."""
+    """The publishers that cover a package, or any name of a pattern such as `*`."""
     package = call.path["repository"], call.path["package"]
     with call.hub.store.view() as view:
-        rows = publishers.of_package(view, *package)
+        rows = job_publishers.list_overlapping(view, *package)
     if not rows:
         await request_notices.suggest_in_header(call, viewers.UNRESTRICTED, *package)
     return list_page(call, rows, _shown)
@@ -91,7 +91,7 @@ async def list_publishers(call: Call) -> object:
     status=201,
 )
 async def add_publisher(call: Call) -> object:
-    """Let a CI job publish a package."""
+    """Let a CI job publish a package, or all packages of a pattern such as `billing_*`."""
     where = (call.path["repository"], call.path["package"])
     row = await shared.add_publisher(call, operator_origin(call), *where)
     return _shown(row)

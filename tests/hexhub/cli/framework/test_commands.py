@@ -396,7 +396,7 @@ async def test_key_create_names_the_default_permission_and_refuses_an_unusable_p
 
     assert "can publish" in (await node(*create, "default")).err
     assert (await node(*create, "lock", "--permission", f"project:{name}_org/shop")).err == ""
-    for project in ("*", "a b!"):
+    for project in ("*a", "a b!"):
         refused = await node(*create, "bad", "--permission", f"project:{name}_org/{project}")
         assert (refused.code != DONE, "no project can have this name" in refused.err) == (
             True,
