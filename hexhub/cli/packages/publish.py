@@ -73,12 +73,23 @@ def publish(
     response, message = _upload(options, f"{path}?replace={str(replace).lower()}", data)
     if response.status in (200, 201):
         release = response.json()
-        if not isinstance(release, dict) or release.get("checksum") != package.outer_checksum.hex():
+        # The hub retains the tarball of a repeated release, which may be packed differently.
+        is_repeat = response.status == 200 and not replace
+        field, expected = (
+            ("version", package.version)
+            if is_repeat
+            else ("checksum", package.outer_checksum.hex())
+        )
+        if (
+            not isinstance(release, dict)
+            or "checksum" not in release
+            or release.get(field) != expected
+        ):
             raise Failed(f"{options.hub_url} did not confirm the release. Verify the hub's URL.")
         staged = message.startswith(f'"{package.name} {package.version} is awaiting approval')
         state, url = "staged" if staged else "published", release.get("html_url")
         text = f"Staged {label} for approval: {url}" if staged else f"Published {label}: {url}"
-        if response.status == 200 and not (staged or replace):
+        if is_repeat and not staged:
             state, text = "unchanged", f"{label} is unchanged"
     else:
         raise response.failure()

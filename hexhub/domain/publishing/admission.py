@@ -42,7 +42,7 @@ class Action(Flag):
 
     PUBLISH = auto()
     REPEAT = auto()
-    """An upload of the tarball that its version already has. It changes nothing."""
+    """An upload of the content that its version already has. It changes nothing."""
     APPROVE = auto()
     IMPORT = auto()
     RESTORE = auto()

@@ -9,7 +9,7 @@ approving it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from itertools import islice
@@ -112,8 +112,7 @@ def publish(
     earlier = tx.get(Release, repository, name, candidate.version)
     release = releases.new_release(origin.actor, repository, candidate, earlier, now)
     sources = (release.provenance,)
-    if repeated := _find_identical(tx, release, earlier, scan is not None):
-        admission.check(tx, Submission(Action.REPEAT, release, now, sources=sources))
+    if repeated := _admit_repeat(tx, release, {release.outer_checksum}, scan is not None):
         return repeated
     submission = Submission(
         Action.PUBLISH,
@@ -161,15 +160,53 @@ def publish(
     return result
 
 
-def _find_identical(
-    view: View, release: Release, earlier: Release | None, is_scanned: bool
+def list_tarballs(view: View, repository: str, name: str, version: str) -> set[bytes]:
+    """Return the checksums of a version's published and staged tarballs."""
+    staged = view.get(StagedRelease, repository, name, version)
+    stored = view.get(Release, repository, name, version), staged.release if staged else None
+    return {each.outer_checksum for each in stored if each}
+
+
+def repeat(
+    view: View,
+    actor: Actor,
+    repository: str,
+    candidate: Candidate,
+    equivalents: Collection[bytes],
+    now: datetime,
+    *,
+    is_scanned: bool,
+) -> Published | Staged | None:
+    """Return the release that a repacked upload repeats, if any. Raises Forbidden, NotFound.
+
+    `equivalents` has the checksums of the stored tarballs with the upload's content.
+    """
+    permissions.require_owner(view, actor, repository, candidate.name, "maintainer")
+    release = releases.new_release(actor, repository, candidate, None, now)
+    return _admit_repeat(view, release, equivalents, is_scanned)
+
+
+def _admit_repeat(
+    view: View, release: Release, checksums: Collection[bytes], is_scanned: bool
+) -> Published | Staged | None:
+    if repeated := _find_repeated(view, release, checksums, is_scanned):
+        sources = (release.provenance,)
+        admission.check(
+            view, Submission(Action.REPEAT, release, release.updated_at, sources=sources)
+        )
+    return repeated
+
+
+def _find_repeated(
+    view: View, release: Release, checksums: Collection[bytes], is_scanned: bool
 ) -> Published | Staged | None:
     """Return the published or staged release that an upload repeats, as a retried job does."""
     key = release.repository, release.package
     package, row = view.get(Package, *key), view.get(StagedRelease, *key, release.version)
-    if package and earlier and earlier.outer_checksum == release.outer_checksum:
+    earlier = view.get(Release, *key, release.version)
+    if package and earlier and earlier.outer_checksum in checksums:
         return Published(package, earlier, replaced=True)
-    if row is None or row.release.outer_checksum != release.outer_checksum:
+    if row is None or row.release.outer_checksum not in checksums:
         return None
     # After a change of the rules, only a new upload can provide what the approval requires.
     adds_scan = is_scanned and (row.secrets is None or row.secrets.why_not)

@@ -34,7 +34,7 @@ from hexhub.schema import PUBLIC, Package
 from hexhub.sites.api import access, approvals as api_approvals, render, upstream
 from hexhub.sites.api.packages import cache_scope
 from hexhub.sites.api.pipeline import api, known_package, repository
-from hexhub.sites.api.uploads import UploadedPackage
+from hexhub.sites.api.uploads import UploadedPackage, find_equivalents
 from hexhub.sites.shared.content import attestations
 from hexhub.storage import Spooled
 from hexhub.storage.unpacked import MANY_FILES
@@ -161,6 +161,7 @@ async def _publish(
         organization = owners.first_organization(
             view, call.actor, repository(call), candidate.name, owner
         )
+        stored = approvals.list_tarballs(view, repository(call), candidate.name, candidate.version)
     storing = secret_scanning.ScannedUpload(
         hub,
         repository(call),
@@ -170,18 +171,26 @@ async def _publish(
         scanned,
         organization,
     )
-    arguments = (
-        call.origin,
-        repository(call),
-        candidate,
-        call.parameter("replace") in (True, "true"),
-        hub.admission_settings,
-        call.now,
-        await _look_up_upstream(call, candidate),
-    )
-    published = await hub.store.transact_after(
-        storing.store, approvals.publish, *arguments, search=storing.search, owner=owner
-    )
+    replaces = call.parameter("replace") in (True, "true")
+    may_be_repacked = not replaces and spooled.checksum not in stored
+    published = None
+    if may_be_repacked and (equivalents := await find_equivalents(call, spooled, stored)):
+        repeat = (call.actor, repository(call), candidate, equivalents, call.now)
+        is_scanned = storing.search is not None
+        published = await hub.store.transact(approvals.repeat, *repeat, is_scanned=is_scanned)
+    if published is None:
+        arguments = (
+            call.origin,
+            repository(call),
+            candidate,
+            replaces,
+            hub.admission_settings,
+            call.now,
+            await _look_up_upstream(call, candidate),
+        )
+        published = await hub.store.transact_after(
+            storing.store, approvals.publish, *arguments, search=storing.search, owner=owner
+        )
     release = (
         published.row.release if isinstance(published, approvals.Staged) else published.release
     )

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import mmap
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import TypeVar
 
 from hexhub.domain.catalog import publishing_rules
-from hexhub.errors import Invalid, Malformed
-from hexhub.formats.packages import tarball
+from hexhub.errors import Invalid, Malformed, NotFound
+from hexhub.formats.packages import tarball, tarball_content
 from hexhub.formats.packages.tarball import Tarball
 from hexhub.http.call import Call
 from hexhub.sandbox.inspection.inspector import InspectionResult
 from hexhub.sandbox.secret_scan.scanner import ScanResult
 from hexhub.sites.api.pipeline import repository
 from hexhub.storage import Spooled
+from hexhub.storage.damage import Damaged
 
 T = TypeVar("T")
 
@@ -71,6 +72,21 @@ class UploadedPackage:
             if searched:
                 self._inspected = await call.hub.sandbox.inspection.read(data)
         return self._inspected
+
+
+async def find_equivalents(call: Call, spooled: Spooled, checksums: Iterable[bytes]) -> set[bytes]:
+    """Return the stored tarballs among `checksums` that have the upload's files and metadata."""
+
+    def compare(stored: bytes) -> bool:
+        return tarball_content.has_same_content(stored, spooled.read())
+
+    found, loop = set(), asyncio.get_running_loop()
+    for checksum in checksums:
+        with suppress(NotFound, Damaged):  # a lost tarball must not prevent its replacement
+            stored = await (await call.hub.storage.open(checksum)).read()
+            if await loop.run_in_executor(call.hub.files.unpacking, compare, stored):
+                found.add(checksum)
+    return found
 
 
 async def parse_in_thread(call: Call, spooled: Spooled, read: Callable[[tarball.Buffer], T]) -> T:
