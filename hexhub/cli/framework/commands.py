@@ -125,7 +125,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     "Supply chain security": {
         "check": "Check a lock file for vulnerable releases.",
         "verify": "Verify a tarball's checksum and build provenance.",
-        "advisory": "Import security advisories and accept known risks.",
+        "advisory": "Add security advisories and accept known risks.",
         "rules": "Block releases by name, age, advisory or license.",
         "policy": "Manage signed dependency policies.",
         "publisher": "Manage trusted publishers (CI without API keys).",

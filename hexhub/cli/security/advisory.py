@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from pathlib import Path
 from typing import Any
 
@@ -11,9 +12,12 @@ from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.framework.targets import HUB_WIDE
+from hexhub.clock import SYSTEM_CLOCK
 from hexhub.domain.core.typed_names import abbreviate
 from hexhub.errors import Malformed
-from hexhub.formats.advisories import osv
+from hexhub.formats.advisories import osv, osv_ranges
+from hexhub.formats.dependencies import package_urls
+from hexhub.formats.packages.version import Requirement
 from hexhub.formats.text.control_characters import for_terminal
 
 DESCRIBED_MAX = 20
@@ -21,7 +25,71 @@ DESCRIBED_MAX = 20
 
 @click.group("advisory", cls=CommandGroup, target=HUB_WIDE)
 def advisory() -> None:
-    """Import security advisories and accept known risks."""
+    """Add security advisories and accept known risks."""
+
+
+@advisory.command("add")
+@example("acme/core --version '< 1.4.1' --severity high --summary 'Leaks tokens'")
+@click.argument("package", metavar="[REPOSITORY/]PACKAGE")
+@click.option(
+    "--version",
+    "requirement",
+    required=True,
+    metavar="REQ",
+    help='The affected versions, e.g. "< 1.4.1".',
+)
+@click.option(
+    "--severity", required=True, type=click.Choice(osv.RATINGS[1:]), help="The advisory's rating."
+)
+@click.option("--summary", required=True, metavar="TEXT", help="The problem, in one line.")
+@click.option("--id", metavar="ID", help="The advisory to correct or extend. [default: a new ID]")
+@as_json
+@click.pass_obj
+def add(
+    options: Options,
+    package: str,
+    requirement: str,
+    severity: str,
+    summary: str,
+    id: str | None,
+    as_json: bool,
+) -> None:
+    """Add an advisory for one package, and list the known releases that it affects.
+
+    It is stored like an imported OSV record. Repeating the command adds no second advisory.
+    """
+    if (target := package_urls.parse("", package)) is None:
+        raise click.BadParameter("write NAME or REPOSITORY/NAME", param_hint="PACKAGE")
+    if not 0 < len(summary.strip()) <= osv.SUMMARY_LENGTH_MAX:
+        problem = f"must have 1 to {osv.SUMMARY_LENGTH_MAX} characters"
+        raise click.BadParameter(problem, param_hint="--summary")
+    try:
+        ranges = osv_ranges.from_requirement(Requirement.parse(requirement))
+    except Malformed as error:
+        problem = f"{error}. Write a range as '>= 1.0.0 and < 1.4.1'"
+        raise click.BadParameter(problem, param_hint="--version") from None
+    purl = f"{package_urls.PREFIX}{package.lower()}"
+    if id is None:
+        digest = hashlib.sha256(ascii((purl, ranges, summary)).encode()).hexdigest()
+        id = f"HUB-{digest[:4]}-{digest[4:8]}-{digest[8:12]}"
+    named = {"ecosystem": "Hex", "name": target.name, "purl": purl}
+    record = {
+        "id": id,
+        "modified": SYSTEM_CLOCK.now().isoformat(),
+        "summary": summary,
+        "database_specific": {"severity": severity},
+        "affected": [{"package": named, "ranges": ranges}],
+    }
+    try:
+        if problems := osv.read(record).problems:
+            raise Malformed("; ".join(problems))
+    except Malformed as error:
+        raise Failed(f"invalid advisory: {error}", ExitCode.INVALID) from None
+    value = options.request("POST", "/advisories", body={"advisories": [record]})
+    matched = value["matched"].get(id, [])
+    result = {"id": id, "matched": matched, "warnings": list(value["warnings"].values())}
+    effect = abbreviate(matched) or "no known release"
+    show(result, as_json, f"Added advisory {id}, which affects {effect}")
 
 
 @advisory.command("import")

@@ -1,4 +1,4 @@
-"""Converts the events of an OSV range to intervals, following OSV's evaluation algorithm."""
+"""Converts OSV ranges to intervals, with OSV's evaluation algorithm, and requirements to ranges."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from hexhub.errors import Malformed
-from hexhub.formats.packages.version import Version
+from hexhub.formats.packages.version import Condition, Requirement, Version
 
 _LOOSE = re.compile(r"[vV]?([0-9]{1,20})(?:\.([0-9]{1,20}))?(?:\.([0-9]{1,20}))?([-+].{1,200})?")
 _EVENTS = ("introduced", "fixed", "last_affected", "limit")
@@ -60,6 +60,41 @@ def intervals(events: Sequence[tuple[object, object]], problems: list[str]) -> l
     known_limits = [each for each in limits if each is not None]
     limit = max(known_limits) if limits and len(known_limits) == len(limits) else None
     return _sweep(by_version, Range() if from_first else None, limit)
+
+
+def from_requirement(requirement: Requirement) -> list[dict[str, object]]:
+    """Return the OSV ranges that match the same versions as a requirement. Raises Malformed."""
+    ranges: list[dict[str, object]] = []
+    for conditions in requirement.alternatives:
+        starts, ends = zip(*map(_bounds, conditions), strict=True)
+        start = max(filter(None, starts), default=None)
+        events = [{"introduced": str(start or 0)}]
+        if known := [each for each in ends if each]:
+            end, is_inclusive = min(known)
+            if start and (start > end or (start == end and not is_inclusive)):
+                raise Malformed("a range is empty: join separate ranges with `or`")
+            events.append({"last_affected" if is_inclusive else "fixed": str(end)})
+        ranges.append({"type": "SEMVER", "events": events})
+    return ranges
+
+
+def _bounds(condition: Condition) -> tuple[Version | None, tuple[Version, bool] | None]:
+    """Return the first version of a condition, and its end with whether that is included."""
+    own = condition.version
+    match condition.operator:
+        case "==":
+            return own, (own, True)
+        case "<" | "<=":
+            return None, (own, condition.operator == "<=")
+        case ">=":
+            return own, None
+        case ">":  # OSV has no exclusive start, and the pre-release 0 precedes all others
+            following = own if own.pre else replace(own, patch=own.patch + 1)
+            return replace(following, pre=(*own.pre, 0)), None
+        case "~>":
+            series = (own.major, own.minor + 1) if condition.patch_given else (own.major + 1, 0)
+            return own, (Version(*series, 0, (0,)), False)
+    raise Malformed("!= is not supported: write '< 1.2.0 or > 1.2.0'")
 
 
 def _widest(events: Sequence[tuple[object, object]], ends: Sequence[Version]) -> list[Range]:

@@ -366,7 +366,8 @@ CASES = [
 ]
 OTHER_COMMANDS = {
     "creates, grants or sets a value": """advisory accept, client create, webhook add, issuer add,
-        issuer map, key create, mirror add, mirror source add, announcement set, org create,
+        advisory add, issuer map, key create, mirror add,
+        mirror source add, announcement set, org create,
         org publishing, org member add, package add-owner, org member role, org invitation send, package allow,
         package approve, policy put, publisher add, quota set, retention set, retention keep-all,
         retention restore, rules license allow, sso map, vendor add, vendor set, user create,

@@ -20,6 +20,7 @@ from tests.hexhub.cli.declared import EXAMPLE_ARGUMENTS
 
 PAGE = Path(__file__).resolve().parents[4] / "docs/reference/remote-administration.md"
 ARGUMENTS = {
+    "advisory add": "acme/core --version 1.0.0 --severity low --summary Leak",
     "advisory import": "advisory.json",
     "audit verify": "input.json",
     "backup extract": "input.json recovered",
