@@ -31,7 +31,7 @@ from hexhub.schema import (
 )
 
 PATTERN = re.compile(r"[a-z0-9_*]{2,128}")
-CLASH = "exists at the upstream; an administrator can allow it"
+CLASH = "exists at the upstream; an administrator can allow it with: hexhub package allow {}/{}"
 WITHHELD, FORK, SERVED = "withheld", "fork", "served"
 
 
@@ -49,6 +49,26 @@ def _is_hosted(view: View, name: str) -> bool:
     return next(view.find(Package, "name", name), None) is not None
 
 
+def is_fork(view: View, package: Package) -> bool:
+    """Whether a package took a name that the upstream already had.
+
+    Publishing it needed an earlier exception, unless the name could not be checked. An upstream
+    package that took the name later is unrelated, or an imitation.
+    """
+    if package.clash == "none":
+        return False
+    allowed = view.get(AllowedName, package.name, package.repository)
+    was_allowed = allowed is not None and allowed.created_at <= package.created_at
+    return was_allowed or package.yields or package.forked
+
+
+def _retain_fork(tx: Transaction, repository: str, name: str) -> None:
+    """Call before changing an exception, whose date may be the only evidence of a fork."""
+    package = tx.get(Package, repository, name)
+    if package is not None and not package.forked and is_fork(tx, package):
+        tx.put(msgspec.structs.replace(package, forked=True))
+
+
 def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
     """Keep withholding the name of a package. Call before its rows are deleted.
 
@@ -59,7 +79,7 @@ def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
     allowed = tx.get(AllowedName, package.name, package.repository)
     # A name with only staged or expired releases has no row that records a clash.
     is_hosted = tx.get(Package, package.repository, package.name) is not None
-    is_fork = (
+    was_fork = (
         "upstream" in claims.exceptions.values()
         or claims.yields(package)
         or (
@@ -69,14 +89,14 @@ def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
         )
     )
     predecessor, now = tx.get(FormerName, package.name), max(now, package.updated_at)
-    if is_fork and predecessor:  # a fork does not lift the protection of an earlier package
+    if was_fork and predecessor:  # a fork does not lift the protection of an earlier package
         tx.put(msgspec.structs.replace(predecessor, created_at=now))
         return
     tx.put(
         FormerName(
             name=package.name,
             repository=package.repository,
-            state=FORK if is_fork else WITHHELD,
+            state=FORK if was_fork else WITHHELD,
             clash=package.clash,
             unchecked_at=None if predecessor or allowed else package.unchecked_at,
             created_at=now,
@@ -147,7 +167,7 @@ def delete_organization_exception(tx: Transaction, row: AllowedName) -> None:
 def check_new(view: View, repository: str, name: str, clash: str) -> None:
     """Raise Invalid for a new name that exists at the upstream, unless the operator allowed it."""
     if clash == "exists" and view.get(AllowedName, name, repository) is None:
-        raise Invalid({"name": CLASH})
+        raise Invalid({"name": CLASH.format(repository, name)})
 
 
 def list_unchecked(view: View) -> list[Package]:
@@ -227,6 +247,7 @@ def allow(
     """Allow a name to be published in a repository although the upstream has it."""
     check_exception(tx, repository, name, wins)
     row = AllowedName(name=name, repository=repository, wins=wins, created_at=now)
+    _retain_fork(tx, repository, name)
     tx.put(row)
     former = tx.get(FormerName, name)
     if former is not None and former.state == SERVED:  # the exception decides from now on
@@ -244,6 +265,7 @@ def disallow(tx: Transaction, origin: Origin, repository: str, name: str, now: d
     row = tx.get(AllowedName, name, repository)
     if row is None:
         raise NotFound(f"{repository}/{name} was not allowed")
+    _retain_fork(tx, repository, name)
     tx.delete(row)
     _renew_date(tx, name, now)
     _record(tx, origin, "name.disallow", now, name=name, repository=repository)

@@ -147,6 +147,11 @@ def is_stable(text: str) -> bool:
     return not sort_key(text)[4]
 
 
+def without_suffix(text: str) -> str:
+    """Remove the pre-release and build parts of a valid version string."""
+    return text.partition("+")[0].partition("-")[0]
+
+
 def latest(versions: Iterable[Version]) -> Version | None:
     """Return the newest stable version, else the newest pre-release. None for an empty list."""
     return max(versions, key=lambda version: (not version.pre, version.sort_key), default=None)

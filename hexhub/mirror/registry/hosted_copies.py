@@ -1,4 +1,4 @@
-"""Finds the hosted releases that are unmodified copies of upstream releases.
+"""Finds the hosted releases that are unmodified copies of upstream releases, or forks of them.
 
 The signed lists come first, so that a hosted name is sent only to an upstream that lists the same
 versions.
@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 
 from hexhub.domain.rules import release_facts
 from hexhub.errors import HubError, NotFound, Unreachable
+from hexhub.formats.packages.version import without_suffix
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -68,6 +69,17 @@ class HostedCopies:
             return checksum == release.outer_checksum
         return await self.are_copies(name, {release.version: release.outer_checksum or b""})
 
+    async def find_original(self, name: str, version: str) -> wire.RegistryRelease:
+        """Return the release on which a fork is based. It has no checksum, so any content matches."""
+        listed = await self._cached_listing(name)
+        is_listed = listed is not None and version in listed.versions
+        return wire.RegistryRelease(version if is_listed else without_suffix(version), b"")
+
+    async def list_affected(self, name: str) -> frozenset[str]:
+        """Return the versions for which the cached lists show an advisory."""
+        listed = await self._cached_listing(name)
+        return listed.with_advisories if listed else frozenset()
+
     async def stale_since(self, name: str, release: wire.RegistryRelease) -> datetime | None:
         """The time of the lists, if they are outdated and the release may be a copy.
 
@@ -108,7 +120,7 @@ class HostedCopies:
         if has_advisory and not checksum_of(entry, release.version):
             raise Unreachable(f"the entry of {name} lacks a listed version")
         for original in entry.releases:
-            if original.outer_checksum == release.outer_checksum:
+            if _is_original(original.version, original.outer_checksum, release):
                 flags = release_facts.flags_of(entry, original, self._cache.now())
                 if has_advisory and not flags:
                     raise Unreachable(f"the entry of {name} lacks a listed advisory")
@@ -141,7 +153,7 @@ class HostedCopies:
         """Compare with the cached entry. Without one, any listed version may be a copy."""
         is_listed = listed is not None and release.version in listed.versions
         checksum = checksum_of(await self._cached_entry(name), release.version)
-        return checksum == release.outer_checksum if checksum else is_listed
+        return _is_original(release.version, checksum, release) if checksum else is_listed
 
     async def _cached_entry(self, name: str) -> wire.RegistryPackage | None:
         row = self._index.get(entry_path(name))
@@ -155,3 +167,10 @@ class HostedCopies:
             return entry
         copy = await self._cache.refresh(entry_path(name), files.package, LISTS_MAX_AGE)
         return await files.read_package(copy.row)
+
+
+def _is_original(version: str, checksum: bytes | None, release: wire.RegistryRelease) -> bool:
+    """Compare an upstream release with a copy by checksum, and with a fork by version."""
+    if release.outer_checksum is None:
+        return version == release.version
+    return checksum == release.outer_checksum

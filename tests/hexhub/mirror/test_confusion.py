@@ -9,7 +9,6 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
-from hexhub.domain.rules.upstream_names import CLASH
 from hexhub.formats.repository import registry as wire
 from tests.hexhub.mirror.reservations import reserve_name
 from tests.hexhub.mirrors import Pair, mirroring
@@ -35,7 +34,8 @@ async def test_a_new_name_that_the_upstream_has_is_refused_until_it_is_allowed(
     await pair.publish("pine", "1.0.0")
     await pair.hub.organization("acme", pair.mara)
     refused = await pair.mara.publish(package("pine", "9.0.0"), repository=repository)
-    assert (refused.status, refused.errors) == (422, {"name": CLASH})
+    assert refused.status == 422
+    assert refused.errors["name"].endswith(f": hexhub package allow {repository or 'hexpm'}/pine")
     await _allow(pair, repository or "hexpm", "pine")
     assert (await pair.mara.publish(package("pine", "9.0.0"), repository=repository)).status == 201
 
