@@ -76,4 +76,6 @@ class Rule(Record, kw_only=True):
     value: str | None = None
     reason: str | None = None
     expires_on: str | None = None
+    by_organization: bool = False
+    """Whether the repository's own administrators added it, and may therefore change it."""
     created_at: datetime

@@ -53,6 +53,11 @@ async def change_policies(site: Site) -> None:
     await site.form(f"{ORG}/policies/delete", {"policy": "strict"})
 
 
+async def change_own_rules(site: Site) -> None:
+    await site.api("POST", f"{ORG}/rules", {"pattern": "*", "requirement": "0.0.1"})
+    await site.api("DELETE", f"{ORG}/rules/deny%20*%200.0.1")
+
+
 async def change_webhooks(site: Site) -> None:
     """The existing webhook has a backlog of undelivered events."""
     (hook,) = site.rows(s.Hook, LARGE_ORG)
@@ -179,6 +184,7 @@ STEPS = (
     change_organizations,
     change_organization_keys,
     change_policies,
+    change_own_rules,
     change_webhooks,
     change_projects,
     accept_advisories,

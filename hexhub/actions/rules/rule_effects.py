@@ -11,6 +11,7 @@ from hexhub.actions.catalog import typed_packages
 from hexhub.actions.rules import blocked_dependencies
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import viewers
+from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import hosted_verdicts, registry
 from hexhub.domain.catalog.typed_packages import Intent, Resolution, Target
 from hexhub.domain.core import change_notices
@@ -38,15 +39,18 @@ EXEMPTED_MAX = 10
 """The number of packages whose dependencies are checked for one rule."""
 
 
-async def report(hub: Hub, rule: Rule) -> tuple[Match, bool]:
-    """Warn about a new rule. Returns the releases that it affects, and whether that list is whole."""
-    match, is_complete = await _describe(hub, rule)
+async def report(hub: Hub, rule: Rule, viewer: Viewer = viewers.UNRESTRICTED) -> tuple[Match, bool]:
+    """Warn about a new rule. Returns the releases that it affects, and whether that list is whole.
+
+    The warnings suggest only packages that the viewer may see.
+    """
+    match, is_complete = await _describe(hub, rule, viewer)
     change_notices.warn(NoticeKind.RULE_EFFECT, *match.warnings)
     return Match(match.matched, match.suggestions), is_complete
 
 
-async def _describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
-    (found,) = await _resolve(hub, [rule])
+async def _describe(hub: Hub, rule: Rule, viewer: Viewer) -> tuple[Match, bool]:
+    (found,) = await _resolve(hub, [rule], viewer)
     match, targets = await _check(hub, rule, found, ()), _governed(found)
     warn_of_client_caches(hub, match, rule)
     stored = hub.registry.filtered.rules.for_repository(rule.repository).rules
@@ -96,7 +100,7 @@ async def _describe(hub: Hub, rule: Rule) -> tuple[Match, bool]:
 
 async def review(hub: Hub, rules: Sequence[Rule]) -> list[Match]:
     """Return the warnings about each rule's name and versions. The rules need not be stored."""
-    resolved = await _resolve(hub, rules) if rules else []
+    resolved = await _resolve(hub, rules, viewers.UNRESTRICTED) if rules else []
     return [
         await _check(hub, rule, found, rules) for rule, found in zip(rules, resolved, strict=True)
     ]
@@ -167,9 +171,9 @@ def _decides_all(rule: Rule) -> bool:
     return rule.kind in ("allow", "deny") and precedence.is_general(rule) and not rule.requirement
 
 
-async def _resolve(hub: Hub, rules: Sequence[Rule]) -> list[Resolution]:
+async def _resolve(hub: Hub, rules: Sequence[Rule], viewer: Viewer) -> list[Resolution]:
     names = [(rule.repository, rule.pattern, _intent(rule)) for rule in rules]
-    return await typed_packages.resolve_all(hub, viewers.UNRESTRICTED, names)
+    return await typed_packages.resolve_all(hub, viewer, names)
 
 
 async def _known_versions(hub: Hub, target: Target) -> list[str]:

@@ -15,6 +15,7 @@ from hexhub.cli.common.lock_files import LockFile, read_lock
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, print_warnings, show
 from hexhub.cli.framework.targets import HUB_WIDE
+from hexhub.cli.security import organization_rules
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.domain.core.typed_names import SUGGESTIONS_MAX, similar, with_suggestions
 from hexhub.formats.configuration import digit_groups
@@ -38,15 +39,23 @@ def rules() -> None:
 
     Rules for hexpm apply to upstream releases. Rules for an organization apply to its own releases.
     A vendor repository has only deny rules. Write a package as NAME or REPOSITORY/NAME.
+
+    With --hub and an org-admin key in HEXHUB_API_KEY, an organization's administrator can run
+    `deny`, `remove` and `list` for that organization.
     """
 
 
 @rules.command("list")
+@click.option("--repository", metavar="NAME", help="Only the rules of this repository.")
 @as_json
 @click.pass_obj
-def rules_list(options: Options, as_json: bool) -> None:
+def rules_list(options: Options, repository: str | None, as_json: bool) -> None:
     """List the rules of every repository."""
-    value = options.request("GET", "/rules")
+    try:
+        value = options.request("GET", "/rules")
+    except Failed as error:
+        value = organization_rules.resend(options, error, repository)
+    value = [row for row in value if repository in (None, row["repository"])]
     rows: list[tuple[str, ...]] = [
         (row["repository"], display_name(row["id"]), _value(row), row["created_at"][:16])
         for row in value
@@ -55,6 +64,9 @@ def rules_list(options: Options, as_json: bool) -> None:
     if any(row.get("reason") for row in value):
         titles += ("REASON",)
         rows = [(*cells, row["reason"] or "") for cells, row in zip(rows, value, strict=True)]
+    if any(row.get("added_by") == "organization" for row in value):
+        titles += ("ADDED BY",)
+        rows = [(*cells, row["added_by"]) for cells, row in zip(rows, value, strict=True)]
     show(value, as_json, format_table(rows, titles) if rows else "no rules")
 
 
@@ -66,7 +78,13 @@ def _value(rule: dict[str, Any]) -> str:
 
 
 def _add(options: Options, *, as_json: bool, reason: str | None, **values: object) -> None:
-    value = options.request("POST", "/rules", body=values | ({"reason": reason} if reason else {}))
+    body = values | ({"reason": reason} if reason else {})
+    try:
+        value = options.request("POST", "/rules", body=body)
+    except Failed as error:
+        where = body.pop("repository") or str(body["pattern"]).rpartition("/")[0]
+        organization = str(where) if body["kind"] == "deny" else None
+        value = organization_rules.resend(options, error, organization, "POST", body=body)
     show(value, as_json, f"Added rule '{display_name(value['id'])}'{_of(value['repository'])}")
     if not as_json:  # on stderr, because scripts read the line above
         for release in value.get("matched", ()):
@@ -225,9 +243,13 @@ def rules_remove(options: Options, rule: str, repository: str | None, as_json: b
     try:
         value = options.request("POST", "/rules/remove", body=body)
     except Failed as error:
-        if error.exit_code != ExitCode.NOT_FOUND or str(error).endswith("?"):
-            raise
-        raise Failed(f"{error}; `hexhub rules list` shows the names", ExitCode.NOT_FOUND) from None
+        if error.exit_code == ExitCode.NOT_FOUND and not str(error).endswith("?"):
+            text = f"{error}; `hexhub rules list` shows the names"
+            raise Failed(text, ExitCode.NOT_FOUND) from None
+        named = next((word.partition("/")[0] for word in rule.split() if "/" in word), None)
+        organization = repository or named
+        organization_rules.resend(options, error, organization, "DELETE", rule)
+        value = {"id": stored_id(rule).replace(f"{organization}/", ""), "repository": organization}
     show(value, as_json, f"Removed rule '{display_name(value['id'])}'{_of(value['repository'])}")
 
 

@@ -242,8 +242,10 @@ def convert_zero_quota(wanted: dict[str, Parts]) -> dict[str, Parts]:
 
 
 def _rules(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
+    """Omit an organization's own rules: a prune spares them, and an entry takes one over."""
     for row in view.scan(Rule, *prefix):
-        yield (row.repository, row.id), release_rules.format_rule(row)
+        if not row.by_organization:
+            yield (row.repository, row.id), release_rules.format_rule(row)
 
 
 def _put_rule(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:

@@ -57,6 +57,10 @@ REPORTED = (
         "generated webhook secrets",
         is_used=lambda view: any(not row.secret_from for row in view.scan(s.Hook)),
     ),
+    Exclusion(
+        "rules that organizations added",
+        is_used=lambda view: any(row.by_organization for row in view.scan(s.Rule)),
+    ),
     Exclusion("network rules", (s.KnownNetwork,)),
     Exclusion(
         "mirror settings",

@@ -75,7 +75,8 @@ def move(
     rules = deny_rules(tx, repository, name, target)
     for rule in rules:  # the original still stops the cached copies of projects that name it
         if tx.get(Rule, target, rule.id) is None:  # a prune must spare the target's own rule
-            release_rules.add(tx, origin, replace(rule, repository=target, created_at=now))
+            copy = replace(rule, repository=target, by_organization=False, created_at=now)
+            release_rules.add(tx, origin, copy)
             items.append(("rule", (repository, rule.id), (target, rule.id)))
     managed = set()
     for kind, before, after in items:

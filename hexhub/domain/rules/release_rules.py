@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 from cluster import Transaction, View
 from hexhub.domain.auth import revocations
@@ -238,7 +238,7 @@ def add(tx: Transaction, origin: Origin, rule: Rule, *, quiet: bool = False) -> 
     tx.put(rule)
     if rule.kind not in rule_names.ALLOWING:
         revocations.mark_block(tx, rule.repository)
-    audit.record(tx, origin, "rule.add", _audit_params(rule), rule.created_at)
+    _record(tx, origin, "rule.add", rule, before, rule.created_at)
     return rule
 
 
@@ -252,7 +252,7 @@ def remove(
     tx.delete(rule)
     if rule.kind in (*rule_names.ALLOWING, license_rules.KIND):  # it may have allowed a release
         revocations.mark_block(tx, repository)
-    audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
+    _record(tx, origin, "rule.remove", rule, rule, now)
 
 
 def _describe(rule: Rule) -> list[str]:
@@ -263,7 +263,28 @@ def _describe(rule: Rule) -> list[str]:
     return [f"{name} {each}" for name, each in settings.items() if each]
 
 
-def _audit_params(rule: Rule) -> dict[str, Any]:
+def _record(
+    tx: Transaction, origin: Origin, action: str, rule: Rule, before: Rule | None, now: datetime
+) -> None:
+    """An organization's log has the changes of its own rules, also by a hub administrator."""
     params = {"rule": rule.id, "repository": rule.repository, "value": rule.value}
     optional = {"reason": rule.reason, "expires_on": rule.expires_on}
-    return params | {name: each for name, each in optional.items() if each}
+    params |= {name: each for name, each in optional.items() if each}
+    is_own = rule.by_organization or (before is not None and before.by_organization)
+    audit.record(tx, origin, action, params, now, organization=rule.repository if is_own else None)
+
+
+def serialize(rule: Rule) -> dict[str, object]:
+    """Serialize a rule for the API and the CLI."""
+    return {
+        "repository": rule.repository,
+        "id": rule.id,
+        "kind": rule.kind,
+        "pattern": rule.pattern,
+        "requirement": rule.requirement,
+        "value": rule.value,
+        "reason": rule.reason,
+        "expires_on": rule.expires_on,
+        "added_by": "organization" if rule.by_organization else "hub",
+        "created_at": rule.created_at,
+    }

@@ -23,6 +23,7 @@ tags:
 - name: auth
 - name: organizations
 - name: policies
+- name: rules
 - name: projects
 - name: webhooks
 - name: repositories
@@ -1499,6 +1500,165 @@ paths:
       parameters:
       - $ref: '#/components/parameters/organization'
       - $ref: '#/components/parameters/who'
+      - $ref: '#/components/parameters/otp'
+      responses:
+        '204':
+          description: Done.
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+        '504':
+          $ref: '#/components/responses/Unknown'
+      security:
+      - {}
+      - key: []
+      - bearer: []
+      - basic: []
+  /orgs/{organization}/rules:
+    get:
+      tags:
+      - rules
+      summary: List the rules of an organization's repository
+      operationId: get_orgs_organization_rules
+      parameters:
+      - $ref: '#/components/parameters/organization'
+      - $ref: '#/components/parameters/otp'
+      responses:
+        '200':
+          description: Sorted by ID. Includes the rules of the hub's administrators.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: '#/components/schemas/Rule'
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - {}
+      - key: []
+      - bearer: []
+      - basic: []
+    post:
+      tags:
+      - rules
+      summary: Block releases of an organization
+      operationId: post_orgs_organization_rules
+      parameters:
+      - $ref: '#/components/parameters/organization'
+      - $ref: '#/components/parameters/otp'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                pattern:
+                  type: string
+                  description: The name of a package, with * for any characters.
+                  example: core
+                requirement:
+                  type: string
+                  description: The blocked versions. By default, all.
+                  example: == 1.4.0
+                reason:
+                  type: string
+                  maxLength: 200
+                kind:
+                  type: string
+                  enum:
+                  - deny
+              required:
+              - pattern
+              additionalProperties: false
+          application/vnd.hex+erlang: {}
+      responses:
+        '201':
+          description: Added or replaced. `matched` has up to 100 releases that the rule blocks.
+          content:
+            application/json:
+              schema:
+                allOf:
+                - $ref: '#/components/schemas/Rule'
+                - type: object
+                  properties:
+                    matched:
+                      type: array
+                      items:
+                        type: string
+                    matched_all:
+                      type: boolean
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '409':
+          description: A cluster member runs a release without this feature.
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+        '504':
+          $ref: '#/components/responses/Unknown'
+      security:
+      - {}
+      - key: []
+      - bearer: []
+      - basic: []
+  /orgs/{organization}/rules/{rule}:
+    delete:
+      tags:
+      - rules
+      summary: Unblock releases of an organization
+      operationId: delete_orgs_organization_rules_rule
+      parameters:
+      - $ref: '#/components/parameters/organization'
+      - name: rule
+        in: path
+        required: true
+        description: The ID of a rule that the organization added.
+        example: deny core == 1.4.0
+        schema:
+          type: string
+          minLength: 1
       - $ref: '#/components/parameters/otp'
       responses:
         '204':
@@ -3089,7 +3249,7 @@ paths:
                 $ref: '#/components/schemas/Release'
             application/vnd.hex+erlang: {}
         '200':
-          description: Replaced, or identical to the existing release.
+          description: Replaced, or the existing release has the same content.
           content:
             application/json:
               schema:
@@ -3578,7 +3738,7 @@ paths:
                 $ref: '#/components/schemas/Release'
             application/vnd.hex+erlang: {}
         '200':
-          description: Replaced, or identical to the existing release.
+          description: Replaced, or the existing release has the same content.
           content:
             application/json:
               schema:
@@ -4013,7 +4173,7 @@ paths:
                 $ref: '#/components/schemas/Release'
             application/vnd.hex+erlang: {}
         '200':
-          description: Replaced, or identical to the existing release.
+          description: Replaced, or the existing release has the same content.
           content:
             application/json:
               schema:
@@ -4513,7 +4673,7 @@ paths:
                 $ref: '#/components/schemas/Release'
             application/vnd.hex+erlang: {}
         '200':
-          description: Replaced, or identical to the existing release.
+          description: Replaced, or the existing release has the same content.
           content:
             application/json:
               schema:
@@ -8431,6 +8591,47 @@ components:
           items:
             $ref: '#/components/schemas/PolicyRules'
       required: []
+    Rule:
+      type: object
+      properties:
+        repository:
+          type: string
+        id:
+          type: string
+        kind:
+          type: string
+        pattern:
+          type: string
+        requirement:
+          type:
+          - string
+          - 'null'
+        value:
+          type:
+          - string
+          - 'null'
+        reason:
+          type:
+          - string
+          - 'null'
+        expires_on:
+          type:
+          - string
+          - 'null'
+        added_by:
+          type: string
+          enum:
+          - hub
+          - organization
+        created_at:
+          type: string
+          format: date-time
+      required:
+      - added_by
+      - id
+      - kind
+      - pattern
+      - repository
     Policy:
       allOf:
       - $ref: '#/components/schemas/PolicyInput'

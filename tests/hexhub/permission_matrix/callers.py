@@ -192,6 +192,7 @@ class World:
         owner = await self.boss("PUT", "/api/repos/acme/packages/sec/owners/boss", {})
         assert owner.status == 204
         await self.policy()
+        await self.rule()
         vendor = {"url": f"http://127.0.0.1:{free_port()}", "public_key": PEM.decode()}
         await operator("POST", "/upstreams", name="vendor", org="acme", skip_test=True, **vendor)
         for owner in (*PEOPLE, *OTHERS, "acme"):
@@ -216,6 +217,10 @@ class World:
         assert done.status in (200, 201), done
         path = f"{prefix}/packages/{name}/releases/{version}/docs"
         assert (await self.boss("POST", path, data=docs())).status == 201
+
+    async def rule(self) -> None:
+        """Create the organization's rule `deny spare`."""
+        assert (await self.boss("POST", "/api/orgs/acme/rules", {"pattern": "spare"})).status == 201
 
     async def policy(self) -> None:
         """Create the policy `strict`."""

@@ -23,21 +23,7 @@ from hexhub.sites.shared.projects import projects_locks
 routes = Routes(operator_pipeline)
 
 RULE = """{repository: str, id: str, kind: str, pattern: str, requirement: str|null,
-    value: str|null, reason: str|null, expires_on: str|null, created_at: time}"""
-
-
-def _rule_json(rule: Rule) -> dict[str, object]:
-    return {
-        "repository": rule.repository,
-        "id": rule.id,
-        "kind": rule.kind,
-        "pattern": rule.pattern,
-        "requirement": rule.requirement,
-        "value": rule.value,
-        "reason": rule.reason,
-        "expires_on": rule.expires_on,
-        "created_at": rule.created_at,
-    }
+    value: str|null, reason: str|null, expires_on: str|null, added_by: str, created_at: time}"""
 
 
 def _build_rule(call: Call, values: Mapping[str, object]) -> Rule:
@@ -58,7 +44,7 @@ def _build_rule(call: Call, values: Mapping[str, object]) -> Rule:
 async def list_rules(call: Call) -> object:
     """Every rule of every repository."""
     with call.hub.store.view() as view:
-        return list_page(call, release_rules.list_all(view), _rule_json)
+        return list_page(call, release_rules.list_all(view), release_rules.serialize)
 
 
 @routes.post("/rules", allow=WRITE)
@@ -86,7 +72,7 @@ async def add(call: Call) -> object:
         release_rules.add, operator_origin(call), _build_rule(call, call.body)
     )
     match, is_complete = await rule_effects.report(call.hub, rule)
-    return _rule_json(rule) | asdict(match) | {"matched_all": is_complete}
+    return release_rules.serialize(rule) | asdict(match) | {"matched_all": is_complete}
 
 
 @routes.get("/rules/review", allow=READ)
@@ -96,7 +82,8 @@ async def review(hub: Hub) -> object:
     rules = await table_scans.read_in_thread(hub.store, release_rules.list_all)
     found = zip(rules, await rule_effects.review(hub, rules), strict=True)
     return [
-        _rule_json(rule) | {"suggestions": match.suggestions, "warnings": match.warnings}
+        release_rules.serialize(rule)
+        | {"suggestions": match.suggestions, "warnings": match.warnings}
         for rule, match in found
         if rule_effects.is_probable_mistake(hub, rule, match)
     ]

@@ -20,7 +20,7 @@ EXPORTED = {
     s.Quota: ("used_bytes", "used_packages"),
     s.ReservedName: (),
     s.Retention: ("ran_at", "preconfigured"),
-    s.Rule: (),
+    s.Rule: ("by_organization",),
     s.SsoExemption: (),
     "notice": (),
     "public_packages": (),

@@ -27,6 +27,8 @@ async def change_settings(probe):
     await probe.post(f"{PAGE}/publishing", {"secret_scan": "off", "approvals": "0"})
     await probe.post(f"{PAGE}/policies", {"policy": "second", "visibility": "private"})
     await probe.post(f"{PAGE}/policies/delete", {"policy": "second"})
+    await probe.post(f"{API}/rules", {"pattern": "sec", "requirement": "9.0.0"})
+    await probe.delete(f"{API}/rules/deny%20sec%209.0.0")
 
 
 async def change_members(probe):

@@ -269,6 +269,9 @@ TABLE = [
     Row("POST", "/api/orgs/forest/members", 422, ADMIN_ONLY, {"name": "unknown"}),
     Row("POST", "/api/orgs/forest/members/mara", 422, ADMIN_ONLY, {"role": "king"}),
     Row("DELETE", "/api/orgs/forest/members/unknown", 204, ADMIN_ONLY),
+    Row("GET", "/api/orgs/forest/rules", 200, ADMIN_ONLY),
+    Row("POST", "/api/orgs/forest/rules", 422, ADMIN_ONLY, {}),
+    Row("DELETE", "/api/orgs/forest/rules/unknown", 404, ADMIN_ONLY),
     Row("PUT", "/api/orgs/forest/policies/X", 422, ADMIN_ONLY, {}),
     Row("DELETE", "/api/orgs/forest/policies/unknown", 404, ADMIN_ONLY),
 ]

@@ -31,7 +31,7 @@ MISSING = "missing authentication information"
 UNVERIFIED = "email not verified"
 NO_PAGE = "Page not found"
 EXPIRED = "API key expired on "
-MISSING_WORD = re.compile(r"There is no |\S+ has no version |\S+ \S+ has no documentation")
+MISSING_WORD = re.compile(r"There is no |\S+ has no (version|rule) |\S+ \S+ has no documentation")
 """What is said in its place where a word of the address is wrong; test_missing.py looks at it."""
 
 

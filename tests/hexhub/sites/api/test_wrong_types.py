@@ -30,6 +30,7 @@ BODIES: dict[tuple[str, str], tuple[str, ...]] = {
     ("POST", "/api/orgs/forest/members"): ("name", "role"),
     ("POST", "/api/orgs/forest/members/olaf"): ("role",),
     ("PUT", "/api/orgs/forest/policies/strict"): ("description", "visibility", "repositories"),
+    ("POST", "/api/orgs/forest/rules"): ("kind", "pattern", "requirement", "reason"),
     ("PUT", "/api/packages/acorn/owners/olaf"): ("level", "transfer"),
     ("POST", "/api/packages/acorn/releases/1.0.0/retire"): ("reason", "message"),
     ("POST", "/api/packages/acorn/retire"): ("reason", "message", "replace"),

@@ -452,6 +452,9 @@ topics:
     data loss, lost server, new machine, export all data, restore failed, move to a new server,
     snapshot, backup retention, backup contents, online backup, hot backup, export all packages
   release-jobs: monorepo, path dependency, sibling, release train, retry release job
+  release-jobs#add-one-trusted-publisher-for-all-libraries: wildcard publisher, prefix, many packages
+  private-forks: fork, patched dependency, override, exists at the upstream
+  organizations#restrict-a-library-to-one-team: team ownership, only one team can publish
   operations/cluster: >-
     cluster, three nodes, add node, join, remove node, Raft, leader, replication, rolling restart,
     drain, maintenance, scale, how many nodes, single node to cluster, cannot join, leader election,
