@@ -170,13 +170,8 @@ async def burst(
 
 def count_handler_runs(node: BenchNode) -> int:
     """Count the downloads that the response cache has not served."""
-    text = node.get("/metrics").decode()
-
-    def total(pattern: str) -> float:
-        return sum(map(float, re.findall(rf"^hexhub_{pattern}.* (\S+)$", text, re.MULTILINE)))
-
-    requests = total(r'http_requests_total\{.*route="/repo/(?:packages|tarballs)/')
-    return round(requests - total(r'response_cache_requests_total\{result="hit"'))
+    requests = node.metric(r'http_requests_total\{.*route="/repo/(?:packages|tarballs)/')
+    return round(requests - node.metric(r'response_cache_requests_total\{result="hit"'))
 
 
 def survive_outage(hub: Deployment, key: str, projects: Sequence[Project]) -> Counter[str]:

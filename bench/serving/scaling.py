@@ -51,6 +51,9 @@ class Run:
     cores: list[float]
     idle: float = 0
     """The share of a core that all of them use without clients."""
+    handler_runs: float = 0
+    connections: float = 0
+    """Per read: the requests that missed the response cache, and the servers' new connections."""
 
     @property
     def us_per_read(self) -> float:
@@ -93,10 +96,35 @@ class Site:
         """Return the median round, after one without a limit that fills the caches."""
         with self.proxy(servers) as url:
             self.load(url, processes, servers)
-            idle = sum(idle_cores(servers, self.seconds)) if servers[0] in self.hub.nodes else 0
+            members = [each for each in servers if each in self.hub.nodes]
+            idle = sum(idle_cores(members, self.seconds)) if members else 0
+            handled, accepted = sum(map(count_handler_runs, members)), count_accepted()
             with cpu_shares.limited(servers, share):
                 runs = [self.load(url, processes, servers) for _ in range(ROUNDS)]
-        return replace(sorted(runs, key=lambda each: each.rate)[ROUNDS // 2], idle=idle)
+            accepted = count_accepted() - accepted - ROUNDS * CONNECTIONS_PER_PROCESS * processes
+            handled = sum(map(count_handler_runs, members)) - handled
+        reads = sum(each.rate for each in runs) * self.seconds
+        middle = sorted(runs, key=lambda each: each.rate)[ROUNDS // 2]
+        return replace(
+            middle, idle=idle, handler_runs=handled / reads, connections=accepted / reads
+        )
+
+
+def count_handler_runs(node: BenchNode) -> float:
+    """Count the requests that the response cache has not served, including health checks."""
+    return node.metric("http_requests_total") - node.metric(
+        r'response_cache_requests_total\{result="hit"'
+    )
+
+
+def count_accepted() -> int:
+    """Count the TCP connections that this network namespace has accepted."""
+    names, values = (
+        line.split()
+        for line in Path("/proc/net/snmp").read_text().splitlines()
+        if line[:4] == "Tcp:"
+    )
+    return int(values[names.index("PassiveOpens")])
 
 
 def requests_of(projects: Sequence[Project], keys: Sequence[str]) -> list[wrk.Request]:
@@ -186,6 +214,7 @@ def show(title: str, runs: Mapping[int, Run], controls: Mapping[int, Run] | None
         return f"{found[count].rate / count / (found[min(found)].rate / min(found)):.0%}"
 
     head = [title, "reads per second", "of linear", "idle, % of a core each", "CPU µs per read"]
+    head += ["handler runs per 1,000 reads", "new connections per 1,000 reads"]
     rows = [
         [
             count,
@@ -193,6 +222,8 @@ def show(title: str, runs: Mapping[int, Run], controls: Mapping[int, Run] | None
             linear(runs, count),
             f"{100 * run.idle / count:.1f}",
             f"{run.us_per_read:.0f}",
+            f"{1000 * run.handler_runs:.1f}",
+            f"{1000 * run.connections:.1f}",
         ]
         + ([f"{controls[count].rate:,.0f}", linear(controls, count)] if controls else [])
         for count, run in runs.items()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -90,6 +91,11 @@ class BenchNode:
         with urllib.request.urlopen(request, timeout=60) as response:
             body: bytes = response.read()
             return body
+
+    def metric(self, pattern: str) -> float:
+        """Return the sum of the samples that start with `hexhub_` and this regular expression."""
+        text = self.get("/metrics").decode()
+        return sum(map(float, re.findall(rf"^hexhub_{pattern}.* (\S+)$", text, re.MULTILINE)))
 
     def publish(self, key: str, data: bytes) -> None:
         """Publish a package. Raises urllib's errors if it is rejected."""
