@@ -68,12 +68,15 @@ from hexhub.mirror.signatures.trust import (
 from hexhub.runtime.shielding import shield
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
+from hexhub.storage.backends import layers_of
 from hexhub.storage.caches.memory import SmallBlobs
 from hexhub.storage.spool import is_small
 
 T = TypeVar("T")
 FETCHES_MAX = 1000
 """Limit on concurrent fetches. Further fetches are rejected; revalidations already at half of it."""
+NEW_FOR = timedelta(seconds=60)
+"""For this long, the member that downloaded a file returns it without a revalidation."""
 PEER_LIST_WAIT_S = 8.0
 """How long a member waits for a list on behalf of a peer. Shorter than the peer's own timeout."""
 
@@ -93,6 +96,8 @@ class FileCache:
         self._upstream = upstream
         self._index = index
         self._storage = storage
+        peers = layers_of(storage).peers
+        self._copies = peers.queue if peers else None
         self._small = small
         self.now = clock.now
         self._timings = clock.timings
@@ -223,6 +228,8 @@ class FileCache:
         The row is never dropped: the storage may recover, and the upstream may not have the file.
         """
         copy = await find()
+        if self._awaits_copy(copy.row) and (body := await self.peers.fetch_content(copy.row)):
+            self._small.put(copy.row.checksum, body)
         try:
             return copy, await use(copy)
         except (Unavailable, BadUpstreamResponse):
@@ -232,6 +239,20 @@ class FileCache:
         finally:
             self.failures.get(copy.row.path).is_unreadable = False
         return again, await use(again)
+
+    def _awaits_copy(self, row: CachedFile) -> bool:
+        """Whether a new row has arrived before its small object, whose copy a burst defers.
+
+        Storage would fetch each such object on a stream of its own, and write it before the read.
+        """
+        return (
+            self._copies is not None
+            and self._small.get(row.checksum) is None
+            and self._copies.may_want(row.checksum)
+            and is_small(row.size)
+            and self.now() - row.fetched_at < NEW_FOR
+            and self.peers.coordinator.has_upstream_access
+        )
 
     async def repair(self, path: str, policy: CachePolicy) -> None:
         """Download a cached file again and wait until it is stored."""

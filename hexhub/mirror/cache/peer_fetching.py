@@ -25,6 +25,7 @@ from hexhub.mirror.client.upstream import AccessDenied, Upstream
 from hexhub.mirror.signatures.trust import (
     Trust,
 )
+from hexhub.schema import CachedFile
 
 
 class PeerFetcher:
@@ -72,6 +73,14 @@ class PeerFetcher:
                 return await self._fetch_via_peer(
                     path, policy, PEER_MAX_AGE, (self.coordinator.name,)
                 )
+        return None
+
+    async def fetch_content(self, row: CachedFile) -> bytes | None:
+        """Return a small file's content, if its responsible member has that in memory."""
+        with suppress(NotFound):
+            found = await self.coordinator.fetch(row.path, None, stores_body=True)
+            if found is not None and found.body is not None and sha256(found.body) == row.checksum:
+                return found.body
         return None
 
     async def fetch(

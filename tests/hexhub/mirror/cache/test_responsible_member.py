@@ -8,7 +8,10 @@ import pytest
 from hexhub.formats.network import package_affinity
 from hexhub.mirror.cache.fetch_coordinator import SERVING_PEER
 from hexhub.mirror.cache.responsible_member import select
+from hexhub.storage.backends import layers_of
+from hexhub.storage.peers.fetching import Fetcher
 from tests.hexhub.mirror.release_checks import open_world
+from tests.support.polling import eventually
 
 PATHS = [f"packages/oak{number}" for number in range(300)]
 
@@ -58,3 +61,26 @@ async def test_members_that_select_each_other_do_not_wait_for_each_other(tmp_pat
             monkeypatch.setattr(coordinator, "fetch", fetch)
         responses = await asyncio.gather(*(each.hub.nobody.get("/packages/pine") for each in nodes))
         assert ([each.status for each in responses], served) == ([200, 200], [True, True])
+
+
+@pytest.mark.extended
+async def test_a_file_whose_copy_is_deferred_comes_from_its_member(tmp_path, monkeypatch):
+    async with open_world(tmp_path) as world:
+        world.upstream.publish("pine", "1.0.0")
+        hubs = [(await world.start_member(name)).hub for name in "ab"]
+        for hub in hubs:
+            await hub.nobody.get("/names")
+        paths = ("packages/pine", "tarballs/pine-1.0.0.tar")
+        owner, other = sorted(
+            hubs, key=lambda hub: bool(hub.hub.mirror.coordinator.peer_for(paths[0]))
+        )
+
+        async def never(*_):
+            await asyncio.Future()
+
+        for name in ("_fetch", "fetch_batch"):
+            monkeypatch.setattr(Fetcher, name, never)
+        expected = [(await owner.nobody.get(f"/{path}")).body for path in paths]
+        await eventually(lambda: all(map(other.hub.mirror.index.get, paths)))
+        assert layers_of(other.hub.storage).peers.queue.behind
+        assert [(await other.nobody.get(f"/{path}")).body for path in paths] == expected
