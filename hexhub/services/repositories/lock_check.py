@@ -34,12 +34,13 @@ from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.known_package import State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import ALLOWED, Blocked, Verdict
-from hexhub.domain.rules.upstream_names import is_unchecked_import
+from hexhub.domain.rules.upstream_names import is_fork, is_unchecked_import
 from hexhub.errors import HubError
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.formats.repository.registry_values import RegistryPackage, RegistryRelease
 from hexhub.mirror.cache.running_fetches import waiting_for_misses
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
+from hexhub.services.repositories import fork_advisories
 from hexhub.services.repositories.outage_readiness import OutageReadiness
 from hexhub.timings import Timings
 
@@ -90,7 +91,10 @@ class RegistryFacts:
     flagged: RegistryPackage | None = None
     """For an upstream release in any state: that release alone, with all of its known flags."""
     inherited: Sequence[Finding] = ()
-    """For a private copy of a public release: the original's stored advisories."""
+    """The original's advisories: the stored ones for a private copy, and all for a fork."""
+    is_fork: bool = False
+    """Whether this private package took a name that the upstream already had."""
+    original: fork_advisories.Original | None = None
     verdict: Verdict = ALLOWED
     blocked: Blocked = field(default_factory=dict)
     """The blocked releases of an upstream package, if the locked one needs an update."""
@@ -269,17 +273,21 @@ class LockCheck:
         shared = (key, frozenset(accepted))
         upgrades = self._upgrades.get(shared) if facts.own else None
         if upgrades is None:
-            package, blocked = facts.package, facts.blocked
+            package, blocked, unfixed = facts.package, facts.blocked, set()
             if facts.own:
                 with self._store.view() as view:
                     if (package := registry.package(view, *key)) is not None:
                         rules, now = release_rules.for_repository(view, key[0]), self._rules.now()
                         blocked = hosted_verdicts.of_package(view, rules, package, now)
+                        if facts.original is not None:
+                            unfixed = fork_advisories.list_inheriting(view, package, facts.original)
             if package is None:
                 return checked
             upgrades = lock_findings.Upgrades(
                 replace(package, repository=key[0]),
-                lambda each: each.version in blocked or bool(each.contradiction),
+                lambda each: (
+                    each.version in blocked or each.version in unfixed or bool(each.contradiction)
+                ),
                 accepted,
             )
             if facts.own and len(self._upgrades) < UPGRADES_CACHED_MAX:
@@ -339,7 +347,7 @@ class LockCheck:
     async def _load_original(
         self, locked: LockedRelease, found: dict[LockedRelease, RegistryFacts]
     ) -> None:
-        """The upstream's advisories also apply to an identical release that is hosted here."""
+        """The upstream's advisories also apply to a hosted copy, and to a private fork."""
         facts, mirror = found[locked], self._upstreams.mirror(PUBLIC)
         assert mirror is not None
         assert facts.package is not None
@@ -358,12 +366,18 @@ class LockCheck:
                 inherited = (
                     stored if stored and await copies.is_copy(locked.name, facts.release) else ()
                 )
-                as_of = await copies.stale_since(locked.name, facts.release)
+                as_of, original = await copies.stale_since(locked.name, facts.release), None
+                if facts.is_fork:
+                    original = await fork_advisories.load(
+                        self._store, copies, locked.name, locked.version
+                    )
+                    inherited, as_of = original.findings, original.stale_since
             loaded = replace(
                 facts,
                 clash=None,
                 flagged=flagged,
                 inherited=inherited,
+                original=original,
                 stale=as_of is not None,
                 as_of=as_of,
                 is_offline=copies.is_offline,
@@ -426,6 +440,7 @@ class LockCheck:
             )
             rules, now = self._rules.for_repository(repository), self._rules.now()
             verdict = hosted_verdicts.of_release(view, rules, repository, name, locked.version, now)
+            is_private_fork = bool(hosted and repository != PUBLIC and is_fork(view, hosted))
         release = package.releases[0] if package else None
         is_ours = release is not None and not lock_findings.checksum_differs(locked, release)
         has_namesake = bool(mirror and hosted and hosted.clash == "exists")
@@ -438,7 +453,9 @@ class LockCheck:
                 is_private or has_namesake or (mirror and hosted and is_unchecked_import(hosted))
             )
             clash = hosted.clash if hosted and release and is_suspect else None
-            return RegistryFacts(package, release, True, clash, verdict=verdict)
+            return RegistryFacts(
+                package, release, True, clash, is_fork=is_private_fork, verdict=verdict
+            )
         if repository != PUBLIC:
             return RegistryFacts(own=True, verdict=verdict)
         return RegistryFacts(not_checked=NO_UPSTREAM, verdict=verdict) if public is None else None

@@ -212,6 +212,10 @@ async def _policy(world: World, caller: Caller) -> None:
     await world.policy()
 
 
+async def _rule(world: World, caller: Caller) -> None:
+    await world.rule()
+
+
 NO_ARCHIVE = b"no archive"
 OF_RELEASE = "/releases/{version}"
 
@@ -333,6 +337,11 @@ API = (
         "DELETE /orgs/{organization}/keys/{key}": expect(administers, again=_spare_key_of_acme),
         "DELETE /orgs/{organization}/keys": expect(
             administers, tried_by=lambda caller: not administers(caller)
+        ),
+        "GET /orgs/{organization}/rules": expect(administers),
+        "POST /orgs/{organization}/rules": expect(administers, {}),
+        "DELETE /orgs/{organization}/rules/{rule}": expect(
+            administers, path={"rule": "deny%20spare"}, again=_rule
         ),
         "GET /orgs/{organization}/policies": expect(member),
         "GET /orgs/{organization}/policies/{policy}": expect(member),

@@ -1,0 +1,103 @@
+"""A private fork inherits the original's advisories in the gate."""
+
+import json
+
+import pytest
+
+from hexhub.formats.repository.registry_values import Severity
+from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
+from tests.hexhub.mirror.releases.outages import unavailable
+from tests.hexhub.packages import package
+from tests.support.advisories import record
+from tests.support.locks import mix_lock
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with open_world(tmp_path) as world:
+        for version in ("1.0.0", "1.1.0", "1.2.0"):
+            world.upstream.publish("jason", version)
+        for version in ("1.0.0", "1.1.0"):
+            world.upstream.set_advisories("jason", version, Severity.CRITICAL)
+        world.upstream.retire("jason", "1.2.0")
+        world.node = await world.start("hub", upstream_retry_attempts="0")
+        world.user = await world.node.hub.user("mara")
+        await world.node.hub.organization("acme", world.user)
+        yield world
+
+
+async def publish(world, name, *versions):
+    for version in versions:
+        done = await world.user.publish(package(name, version, "patched"), repository="acme")
+        assert done.status == 201, done.body
+
+
+async def fork(world, *versions):
+    assert (await world.node("package", "allow", "acme/jason")).code == 0
+    await publish(world, "jason", *versions)
+
+
+async def check(world, version):
+    lock = mix_lock({"acme/jason": version})
+    return (await world.user.post("/api/check?project=acme", data=lock)).value
+
+
+async def test_the_matching_version_fails_until_it_is_accepted(world):
+    await fork(world, "1.0.0", "1.0.0-acme.1", "1.1.0", "1.2.0", "1.3.0")
+    for version in ("1.0.0", "1.0.0-acme.1"):
+        assert await gate(world.user, "acme/jason", version) == {"advisory"}
+    for version in ("1.2.0", "1.3.0"):
+        assert await gate(world.user, "acme/jason", version) == {"passed"}
+    (finding,) = (await check(world, "1.0.0"))["findings"]
+    (reason,) = finding["reasons"]
+    assert "inherited from hexpm/jason 1.0.0" in json.dumps(reason)
+    assert ("1.2.0" in json.dumps(finding), "1.1.0" in json.dumps(finding)) == (True, False)
+    terms = ("--reason", "Patched", "--expires", f"{world.node.hub.clock.now():%Y-%m-%d}")
+    assert (await world.node("advisory", "accept", "acme", reason["id"], *terms)).code == 0
+    assert (await check(world, "1.0.0"))["outcome"] == "passed"
+
+
+async def test_an_imported_advisory_is_inherited(world):
+    await fork(world, "1.2.0-acme.1", "1.3.0")
+    (file := world.folder / "osv.json").write_text(
+        json.dumps(record("A-1", "jason", versions=["1.2.0"]))
+    )
+    assert (await world.node("advisory", "import", str(file))).code == 0
+    assert await gate(world.user, "acme/jason", "1.2.0-acme.1") == {"advisory"}
+    assert await gate(world.user, "acme/jason", "1.3.0") == {"passed"}
+
+
+async def test_rules_do_not_block_the_fork(world):
+    await fork(world, "1.0.0")
+    await add_rules(world.node, "advisory low", "deny jason")
+    await add_rules(world.node, "advisory low", repository="acme")
+    assert await gate(world.user, "acme/jason", "1.0.0") == {"advisory"}
+    assert (await world.user.get("/repos/acme/tarballs/jason-1.0.0.tar")).status == 200
+
+
+@pytest.mark.parametrize("change", ["allow acme/jason --wins own", "disallow acme/jason"])
+async def test_a_changed_exception_hides_no_advisory(world, change):
+    await fork(world, "1.0.0")
+    await world.advance(minutes=2)
+    assert (await world.node("package", *change.split())).code == 0
+    assert await gate(world.user, "acme/jason", "1.0.0") == {"advisory"}
+
+
+async def test_an_outage_makes_the_check_incomplete(world):
+    await fork(world, "1.0.0", "1.3.0")
+    assert await gate(world.user, "acme/jason", "1.3.0") == {"passed"}
+    world.upstream.outage = unavailable
+    assert await gate(world.user, "acme/jason", "1.0.0") == {"incomplete"}
+
+
+async def test_a_later_upstream_namesake_is_no_original(world):
+    await publish(world, "ledger", "1.0.0")
+    await world.advance(days=2)
+    world.upstream.publish("ledger", "1.0.0")
+    world.upstream.set_advisories("ledger", "1.0.0", Severity.CRITICAL)
+    await world.advance(days=2)
+    await world.node.hub.hub.mirror.names.check_names()
+    assert "acme" in (await world.node("package", "clashes")).out
+    assert await gate(world.user, "acme/ledger", "1.0.0") == {"passed"}
+    assert (await world.node("package", "allow", "acme/ledger")).code == 0
+    assert await gate(world.user, "acme/ledger", "1.0.0") == {"passed"}
