@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from aiohttp.web import StreamResponse
 
@@ -23,7 +24,7 @@ from hexhub.sites.web.browse import (
     sitemap,
     subscription_urls,
 )
-from hexhub.sites.web.common import assets, form_pipelines, pages, theme
+from hexhub.sites.web.common import assets, forms, pages, theme
 from hexhub.sites.web.common.browser_sessions import authenticate_session
 from hexhub.sites.web.guides import help, setup
 from hexhub.sites.web.orgs import (
@@ -105,12 +106,13 @@ def routes() -> Iterator[Route]:
     """Yield the web routes. Paths shared with the registry or API match only for browsers."""
     known = tuple(_page_routes())
     yield from known
-    forms = Router(route for route in known if route.method == "POST")
+    actions = Router(route for route in known if route.method == "POST")
 
     async def not_found(call: Call) -> StreamResponse:
         """The 404 page for every unknown path. The URL that a refused form leaves opens its page."""
-        page = form_pipelines.page_of_form(call)
-        if page == call.raw_path or not forms.find(call.request, "POST", segments(call.raw_path)):
+        found = actions.find(call.request, "POST", segments(call.raw_path))
+        page = found and forms.page_of(replace(call, route=found[0], path=found[1]))
+        if not page or page == call.raw_path:
             raise NotFound
         return pages.redirect(page)
 

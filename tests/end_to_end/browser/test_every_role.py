@@ -37,8 +37,7 @@ TYPED_URLS = [
         if route.method == "GET" and "{" not in route.pattern
         if f"GET {route.pattern}" not in EXEMPT
     ),
-    # Reauthentication returns to these.
-    "/orgs/acme/manage",
+    # A refused form leaves these in the address bar.
     "/manage/acme/ledger/owner",
     "/follow/acme/ledger",
     # Other sites link to these.

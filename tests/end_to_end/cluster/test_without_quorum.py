@@ -81,7 +81,7 @@ def test_reads_use_stale_permissions_and_writes_are_rejected(three: Members) -> 
             assert (page.status, b"temporarily read-only" in page.body) == (200, True)
         assert browser.get("/admin").status == 200
         until(lambda: b"for writes: no quorum" in browser.get("/admin").body, "the finding")
-        for path in ("/dashboard", "/admin/users", "/orgs/acme/manage", "/dashboard/keys"):
+        for path in ("/dashboard", "/admin/users", "/orgs/acme/webhooks", "/dashboard/keys"):
             assert browser.get(path).status == 503, path
         for path in ("/help", "/login", "/public_key", "/robots.txt"):
             assert browser.get(path).status == 200, path

@@ -607,7 +607,6 @@ PAGES = {
     "GET /badges/{name}/{file}": expect(everybody, path={"file": "license.svg"}),
     "GET /packages/{name}/badge.svg": expect(everybody),
     "GET /packages/{repository}/{name}/badge.svg": expect(of_role("read")),
-    "GET /follow/{repository}/{name}": expect(signed_in),
     "POST /follow/{repository}/{name}": expect(of_role("read"), fields={"kind": "none"}),
     "GET /feeds/releases.xml": expect(everybody),
     "GET /feeds/packages/{file}": expect(everybody, path={"file": "pub.xml"}),
@@ -638,7 +637,6 @@ PAGES = {
     "POST /signup": expect(no_one),
     "GET /setup": expect(everybody),
     "GET /setup/plain": expect(everybody),
-    "GET /setup/key": expect(signed_in),
     "POST /setup/key": expect(signed_in),
     "GET /dashboard": expect(signed_in),
     "POST /dashboard/profile": expect(signed_in),
@@ -680,7 +678,6 @@ PAGES = {
     "GET /orgs": expect(signed_in),
     "POST /orgs": expect(signed_in),
     "GET /orgs/{name}": expect(of_role("read")),
-    "GET /orgs/{name}/manage": expect(of_role("read")),
     "POST /orgs/{name}/members": expect(of_role("admin"), fields={"who": "unknown"}),
     "POST /orgs/{name}/members/{who}": expect(of_role("admin"), fields={"role": "king"}),
     "POST /orgs/{name}/keys": expect(of_role("admin")),
@@ -722,7 +719,6 @@ PAGES = {
     "POST /orgs/{name}/invitations": expect(of_role("admin")),
     "GET /invitation": expect(no_one),
     "POST /invitation": expect(no_one),
-    "GET /manage/{repository}/{name}/{act}": expect(signed_in),
     "POST /manage/{repository}/{name}/approvals": expect(
         of_role("admin"), fields={"approvals": "many"}
     ),

@@ -100,6 +100,7 @@ def _matches_email(user: User, wanted: str) -> bool:
 
 
 @routes.post("/users/new", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Create user", fields="username, email, admin=Administrator")
 async def create_user(call: Call) -> StreamResponse:
     """Create a verified account and show a link to set its password."""
     try:
@@ -125,6 +126,14 @@ async def create_user(call: Call) -> StreamResponse:
 
 
 @routes.post("/users/{name}/{act}", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Revoke admin", "{name} is no longer an administrator.", when="act=demote")
+@pipeline.form("Grant admin", "{name} is now an administrator.", when="act=promote")
+@pipeline.form("Disable user", "User {name} disabled.", when="act=disable")
+@pipeline.form("Enable user", "User {name} enabled.", when="act=enable")
+@pipeline.form("Suspend user", "User {name} suspended.", when="act=suspend")
+@pipeline.form("Resume user", "Suspension of {name} lifted.", when="act=resume")
+@pipeline.form("Verify email address", "{email} verified.", "email", when="act=verify-email")
+@pipeline.form("Create reset link")
 async def change_user(call: Call) -> StreamResponse:
     """Disable, enable, suspend, resume, promote, demote, verify an email, or create a reset link."""
     name, act, store = call.path["name"], call.path["act"], call.hub.store
@@ -193,6 +202,7 @@ def _render_organizations(
 
 
 @routes.post("/organizations", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Create organization", "Organization created.", "name, admin=Administrator")
 async def create_organization(call: Call) -> StreamResponse:
     """Create an organization with its first administrator."""
     try:
@@ -214,6 +224,8 @@ async def create_organization(call: Call) -> StreamResponse:
 
 
 @routes.post("/organizations/{name}/members", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove member", "Member removed.", "who=User, role", when="role=")
+@pipeline.form("Set role", "{who} is a member of {name}, with the role {role}.", "who=User, role")
 async def put_member(call: Call) -> StreamResponse:
     """Add a member, change a role, or remove a member (`role` is empty)."""
     name, who, role = call.path["name"], form_text(call, "who"), form_text(call, "role")
@@ -242,4 +254,4 @@ async def put_member(call: Call) -> StreamResponse:
         return _render_organizations(
             call, status=422, error_message=form_errors.format_error(error.errors)
         )
-    return pages.redirect("/admin/organizations", message=None if role else "Member removed.")
+    return pages.redirect("/admin/organizations")

@@ -84,6 +84,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/backups/new", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Create backup", fields="node")
 @backup_forwarding.on_named_member
 async def create(call: Call) -> StreamResponse:
     """Create a backup now, in the background."""
@@ -104,6 +105,7 @@ async def create(call: Call) -> StreamResponse:
 
 
 @routes.post("/backups/verify", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Verify backup", fields="file, node")
 @backup_forwarding.on_named_member
 async def verify(call: Call) -> StreamResponse:
     """Verify every hash in a backup, in the background."""
@@ -117,6 +119,7 @@ async def verify(call: Call) -> StreamResponse:
 
 
 @routes.post("/backups/download", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Download backup", fields="file, node", is_repeatable=True)
 @backup_forwarding.on_named_member
 async def download(call: Call) -> StreamResponse:
     """Send the file. It contains everything, so the audit log records the download."""

@@ -83,10 +83,11 @@ async def stream_progress(call: Call) -> StreamResponse:
 
 
 @routes.post("/jobs/{id}/stop", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Stop job", "Stop requested.")
 async def stop(call: Call) -> StreamResponse:
     """Ask the node that runs the job to stop it."""
     await call.hub.store.transact(jobs.stop, call.origin, call.path["id"], call.now)
-    return pages.redirect(f"/admin/jobs/{call.path['id']}", message="Stop requested.")
+    return pages.redirect(f"/admin/jobs/{call.path['id']}")
 
 
 def redirect_to_job(id: str) -> StreamResponse:

@@ -92,6 +92,7 @@ def _used_at(row: Row) -> datetime:
 
 
 @routes.post("/keys/revoke", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Revoke API key", "API key revoked.", "name=API key, owner, back=")
 async def revoke(call: Call) -> StreamResponse:
     """Revoke a key on all nodes and notify its owner."""
     try:

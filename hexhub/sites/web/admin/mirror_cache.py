@@ -29,6 +29,7 @@ from hexhub.sites.web.common import lockouts, pages
 
 routes = Routes(pipeline.administration)
 
+SELECTION = "package:*, all=All matching packages, q=Search"
 EVICTION_BATCH_SIZE = 200
 REGISTRY = ""
 """The placeholder package name for registry indexes and installers."""
@@ -195,6 +196,7 @@ def _version(
 
 
 @routes.post("/cached-packages/evict", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Evict packages", fields=SELECTION)
 async def evict(call: Call) -> StreamResponse:
     """Evict the selected packages. A connected hub fetches them again on request."""
     mirror, names = require_mirror(call), await _selected_names(call)
@@ -223,6 +225,7 @@ def _describe_return(mirror: Mirror) -> str:
 
 
 @routes.post("/cached-packages/refresh", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Refresh packages", fields=SELECTION)
 async def refresh(call: Call) -> StreamResponse:
     """Revalidate the selected packages against the upstream."""
     mirror, names = require_mirror(call), await _selected_names(call)
@@ -317,6 +320,7 @@ async def _refresh_package(hub: Hub, mirror: Mirror, name: str) -> bool:
 
 
 @routes.post("/cached-packages/{name}/forget", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Evict files", "Removed from the cache.", "version")
 async def evict_version(call: Call) -> StreamResponse:
     """Evict one version immediately."""
     mirror, name, version = (

@@ -63,6 +63,7 @@ def _confirm_withheld(call: Call, names: Sequence[str]) -> None:
 
 
 @routes.post("/names/allow", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Add exception", "Exception for {name} added.", "repository, name, wins=Serves")
 async def allow(call: Call) -> StreamResponse:
     """Add an exception for a conflicting name and select the package to serve."""
     hub, wins = call.hub, form_text(call, "wins")
@@ -88,6 +89,7 @@ async def allow(call: Call) -> StreamResponse:
 
 
 @routes.post("/names/disallow", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove exception", "Exception for {name} removed.", "repository, name")
 async def disallow(call: Call) -> StreamResponse:
     """Remove the exception for a conflicting name."""
     repository, name = form_text(call, "repository"), form_text(call, "name")
@@ -97,6 +99,7 @@ async def disallow(call: Call) -> StreamResponse:
 
 
 @routes.post("/names/reserve", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Reserve names", "Reservation {pattern} added.", "pattern")
 async def reserve(call: Call) -> StreamResponse:
     """Reserve names by a pattern."""
     try:
@@ -110,6 +113,7 @@ async def reserve(call: Call) -> StreamResponse:
 
 
 @routes.post("/names/release", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove reservation", "Reservation {pattern} removed.", "pattern")
 async def remove_reservation(call: Call) -> StreamResponse:
     """Remove a reservation."""
     await call.hub.store.transact(

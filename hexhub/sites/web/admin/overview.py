@@ -91,6 +91,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/checks", allow=pipeline.READ_ACCESS)
+@pipeline.form("Run checks")
 async def run_checks(call: Call) -> StreamResponse:
     """Run the checks again on all members. They change nothing, so any session will do."""
     await call.hub.checks.renew(CHECKS_WAIT_S)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from aiohttp.web import Response, StreamResponse
@@ -9,7 +10,7 @@ from aiohttp.web import Response, StreamResponse
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler
-from hexhub.sites.web.common import pages, paging
+from hexhub.sites.web.common import forms, pages, paging
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, SIGNED_IN, form_pipeline
 
 READ_ACCESS: Access = SIGNED_IN
@@ -23,6 +24,7 @@ EVENT_STREAM_HEADERS = {
 """Response headers for server-sent events. X-Accel-Buffering disables nginx buffering."""
 PER_PAGE = paging.PER_PAGE
 paged = paging.paginate
+form = partial(forms.Form, page=lambda call: find_section(call.raw_path)[0])
 
 SECTIONS = (
     ("", (("/admin", "Overview"), ("/admin/jobs", "Jobs"))),
@@ -106,7 +108,7 @@ async def administration(call: Call, handler: Handler) -> StreamResponse:
             raise NotFound
         return await handler(call)
 
-    return await form_pipeline(call, checked, page_of=lambda call: find_section(call.raw_path)[0])
+    return await form_pipeline(call, checked)
 
 
 def find_section(path: str) -> tuple[str, str]:

@@ -64,6 +64,7 @@ def _state(mail: Mail) -> str:
 
 
 @routes.post("/outgoing-email/again", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Retry email", "Email queued for delivery.", "to=Recipient, moment=, n=")
 async def retry_email(call: Call) -> StreamResponse:
     """Retry an email immediately, even if it has failed permanently."""
     key = (form_text(call, "moment"), form_text(call, "to"), form_text(call, "n"))
@@ -94,6 +95,7 @@ def _notice_fields(call: Call) -> edit_forms.Fields:
 
 
 @routes.post("/announcement", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Publish announcement", "Announcement published.", "text=Message, level")
 async def set_notice(call: Call) -> StreamResponse:
     """Publish an announcement to all pages and Hex clients."""
     edit_forms.merge(call, _notice_fields(call))
@@ -107,6 +109,7 @@ async def set_notice(call: Call) -> StreamResponse:
 
 
 @routes.post("/announcement/clear", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove announcement", "Announcement removed.")
 async def clear_notice(call: Call) -> StreamResponse:
     """Remove the announcement."""
     await call.hub.store.transact(notices.clear, call.origin, call.now)

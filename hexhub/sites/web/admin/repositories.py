@@ -36,6 +36,7 @@ async def list_repositories(call: Call) -> StreamResponse:
 
 
 @routes.post("/repositories/quota", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Set quota", fields="repository, mebibytes=Size, packages, edit=")
 async def put_quota(call: Call) -> StreamResponse:
     """Set or remove the quota of a repository."""
     try:
@@ -45,6 +46,7 @@ async def put_quota(call: Call) -> StreamResponse:
 
 
 @routes.post("/repositories/public-packages", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Change public packages", fields="choice=New public packages")
 async def choose_public_packages(call: Call) -> StreamResponse:
     """Allow or refuse new public packages."""
     choice = form_text(call, "choice")
@@ -164,6 +166,7 @@ async def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> 
 
 
 @routes.post("/packages/{repository}/{name}/owner", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Add owner", "Owner added.", "who=User")
 async def add_owner(call: Call) -> StreamResponse:
     """Add a full owner, for a package whose owners have left."""
     repository, name, who = call.path["repository"], call.path["name"], form_text(call, "who")
@@ -172,10 +175,11 @@ async def add_owner(call: Call) -> StreamResponse:
         await call.hub.store.transact(owners.assign, origin, repository, name, who, call.now)
     except Invalid as error:
         return await _package(call, form_errors.field_messages(error.errors, username="who"))
-    return pages.redirect(f"/admin/packages/{repository}/{name}", message="Owner added.")
+    return pages.redirect(f"/admin/packages/{repository}/{name}")
 
 
 @routes.post("/packages/{repository}/{name}/remove", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Delete permanently", "Removed from the repository.", "version, reason, confirm=")
 async def remove(call: Call) -> StreamResponse:
     """Delete a release or an entire package. The user must type its name to confirm."""
     repository, name, version = (

@@ -40,6 +40,10 @@ KINDS = (
     (DESPITE_ADVISORY, "Allow despite one advisory: until it has a fix"),
     ("allow", "Allow despite all rules, including later advisories"),
 )
+RULE_FIELDS = (
+    "kind=Rule type, repository, pattern=Packages, requirement=Versions, value=Minimum age, "
+    "severity, advisory, expires_on=Last day, action, licence=License, reason, sure="
+)
 PREFILLED = ("kind", "repository", "pattern", "requirement")
 SEVERITIES = tuple(each for each in release_rules.SEVERITIES if each != "none")
 
@@ -104,6 +108,7 @@ def _rules(
 
 
 @routes.post("/rules/new", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Add rule", fields=RULE_FIELDS)
 async def add_rule(call: Call) -> StreamResponse:
     """Add a rule. A rule that denies every package requires confirmation."""
     kind, value = form_text(call, "kind"), form_text(call, "value")
@@ -160,6 +165,7 @@ async def _in_use(call: Call, repository: str) -> str:
 
 
 @routes.post("/rules/remove", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove rule", "Rule removed.", "id=Rule, repository")
 async def remove_rule(call: Call) -> StreamResponse:
     """Remove a rule."""
     where = form_text(call, "repository") or PUBLIC

@@ -31,6 +31,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/secrets/scan", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Scan releases")
 async def scan(call: Call) -> StreamResponse:
     """Start a job that scans all releases."""
     hub = call.hub

@@ -44,25 +44,28 @@ async def _page(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Res
 
 
 @routes.post("/sources", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Add source", "Source added.", "url=URL")
 async def allow(call: Call) -> StreamResponse:
     """Allow a URL prefix."""
     try:
         await source_content.allow(call.hub, call.origin, form_text(call, "url"))
     except Invalid as error:
         return await _page(call, form_errors.field_messages(error.errors))
-    return pages.redirect(PATH, message="Source added.")
+    return pages.redirect(PATH)
 
 
 @routes.post("/sources/remove", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove source", "Source removed.", "url=URL")
 async def disallow(call: Call) -> StreamResponse:
     """Remove an allowed source."""
     location = sources.parse(form_text(call, "url")).location
     await call.hub.store.transact(sources.disallow, call.origin, location, call.now)
-    return pages.redirect(PATH, message="Source removed.")
+    return pages.redirect(PATH)
 
 
 @routes.post("/sources/evict", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Evict source", "Removed from the cache.", "url=URL")
 async def evict(call: Call) -> StreamResponse:
     """Delete the content at or below a URL."""
     await source_content.evict(call.hub, call.origin, form_text(call, "url"))
-    return pages.redirect(PATH, message="Removed from the cache.")
+    return pages.redirect(PATH)

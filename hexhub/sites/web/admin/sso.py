@@ -116,6 +116,7 @@ def _setting_rows(call: Call, settings: ProviderSettings) -> tuple[tuple[str, st
 
 
 @routes.post("/sso/groups", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Map group", "Group {group} mapped.", "group, organization, role")
 async def add_mapping(call: Call) -> StreamResponse:
     """Map a group to a role and apply it to known members immediately."""
     store, organization = call.hub.store, form_text(call, "organization") or HUB
@@ -137,6 +138,7 @@ async def add_mapping(call: Call) -> StreamResponse:
 
 
 @routes.post("/sso/groups/remove", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove mapping", "Mapping of {group} removed.", "group, right=Role")
 async def remove_mapping(call: Call) -> StreamResponse:
     """Remove a group mapping and revoke the role from its members immediately."""
     store, given = call.hub.store, group_roles.parse(form_text(call, "right"))
@@ -147,6 +149,7 @@ async def remove_mapping(call: Call) -> StreamResponse:
 
 
 @routes.post("/sso/require", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Save SSO requirement", "SSO requirement saved.", "duration")
 async def set_requirement(call: Call) -> StreamResponse:
     """Set the SSO requirement's duration, or turn it off."""
     edit_forms.merge(call, {"duration": (await sso_status.load(call.hub)).requirement})
@@ -161,6 +164,7 @@ async def set_requirement(call: Call) -> StreamResponse:
 
 
 @routes.post("/sso/exempt", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Add exemption", "{username} is exempt from the SSO requirement.", "username")
 async def add_exemption(call: Call) -> StreamResponse:
     """Exempt an account from the SSO requirement."""
     username = form_text(call, "username")
@@ -173,6 +177,7 @@ async def add_exemption(call: Call) -> StreamResponse:
 
 
 @routes.post("/sso/exempt/remove", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove exemption", "Exemption of {username} removed.", "username")
 async def remove_exemption(call: Call) -> StreamResponse:
     """Apply the SSO requirement to an account again."""
     username = form_text(call, "username")

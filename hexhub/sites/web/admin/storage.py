@@ -29,6 +29,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/storage/test", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Test storage")
 async def test(call: Call) -> StreamResponse:
     """Write an object, read it back, delete it."""
     steps = await probe(call.hub.storage, call.hub.files.spool)
@@ -36,6 +37,7 @@ async def test(call: Call) -> StreamResponse:
 
 
 @routes.post("/storage/count", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Count objects")
 async def count(call: Call) -> StreamResponse:
     """Check all objects in the background."""
     begin = call.hub.jobs.begin

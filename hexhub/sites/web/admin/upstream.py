@@ -131,6 +131,7 @@ def state(hub: Hub) -> dict[str, Any] | None:
 
 
 @routes.post("/upstream", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Save", "Upstream settings saved.", ", ".join(("paused, complete", *OPTIONS)))
 async def update_settings(call: Call) -> StreamResponse:
     """Change the mirror's settings on all nodes. Vendors and sources need no public mirror."""
     changed = edit_forms.merge(call, _fields(call.hub))
@@ -159,6 +160,7 @@ async def update_settings(call: Call) -> StreamResponse:
 
 
 @routes.post("/upstream/test", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Test connection")
 async def check_connection(call: Call) -> StreamResponse:
     """Send a request to the upstream now, and show the result."""
     if call.hub.mirror is None:

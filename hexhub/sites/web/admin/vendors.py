@@ -19,6 +19,8 @@ from hexhub.sites.web.common.form_pipelines import form_text
 routes = Routes(pipeline.administration)
 
 PATH = "/admin/vendors"
+FIELDS = "name, url=URL, org=Organization, fingerprint, public_key, packages, skip_test"
+SECRETS = {"token": "License or API key"}
 
 
 @routes.get("/vendors", allow=pipeline.READ_ACCESS)
@@ -33,6 +35,7 @@ def _index(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response
 
 
 @routes.post("/vendors", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Add upstream", fields=FIELDS, secrets=SECRETS)
 async def add(call: Call) -> StreamResponse:
     """Test an upstream and add it."""
     name = form_text(call, "name")
@@ -71,6 +74,7 @@ def _fields(call: Call) -> edit_forms.Fields:
 
 
 @routes.post("/vendors/{name}", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Change upstream", fields=FIELDS, secrets=SECRETS)
 async def change(call: Call) -> StreamResponse:
     """Test an upstream's new settings and store them."""
     name = call.path["name"]
@@ -83,6 +87,7 @@ async def change(call: Call) -> StreamResponse:
 
 
 @routes.post("/vendors/{name}/test", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Test upstream")
 async def test(call: Call) -> StreamResponse:
     """Download and verify a release, and show the result."""
     found = upstreams.require(call.hub, call.path["name"])
@@ -90,10 +95,11 @@ async def test(call: Call) -> StreamResponse:
 
 
 @routes.post("/vendors/{name}/remove", allow=pipeline.WRITE_ACCESS)
+@pipeline.form("Remove upstream", "Upstream removed.")
 async def remove(call: Call) -> StreamResponse:
     """Remove an upstream, its rules and its cached files."""
     await upstreams.remove(call.hub, call.origin, call.path["name"])
-    return pages.redirect(PATH, message="Upstream removed.")
+    return pages.redirect(PATH)
 
 
 def _request(call: Call) -> upstreams.Request:
@@ -102,7 +108,7 @@ def _request(call: Call) -> upstreams.Request:
         organization=form_text(call, "org"),
         public_key=form_text(call, "public_key") or None,
         fingerprint=form_text(call, "fingerprint") or None,
-        key=form_text(call, "token") or None,  # a field of this name is never saved in a cookie
+        key=form_text(call, "token") or None,
         packages=tuple(form_text(call, "packages").replace(",", " ").split()),
         skip_test="skip_test" in call.body,
     )

@@ -23,6 +23,7 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.post("/webhooks", allow=pipeline.WRITE_ACCESS)
+@webhooks.ADD_FORM
 async def add(call: Call) -> StreamResponse:
     """Create a webhook."""
     return await webhooks.add(call, "", PAGE)
@@ -35,6 +36,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/webhooks/{id}", allow=pipeline.WRITE_ACCESS)
+@webhooks.declare_actions
 async def run_action(call: Call) -> StreamResponse:
     """Test, enable, disable or remove a webhook, rotate its secret, or redeliver an event."""
     return await webhooks.perform_action(call, "", PAGE)

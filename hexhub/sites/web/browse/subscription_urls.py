@@ -13,7 +13,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Package
 from hexhub.schema.access_types import Domain
 from hexhub.sites.shared.urls import package_paths
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import forms, pages
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
 
 routes = Routes(form_pipeline)
@@ -51,13 +51,8 @@ def needs_session(call: Call, repository: str) -> bool:
     return not call.hub.anonymous.reads(repository) and "key" not in call.query
 
 
-@routes.get(PATH, allow=RECENTLY_AUTHENTICATED)
-async def return_to_package(call: Call) -> StreamResponse:
-    """Redirect to the package after reauthentication."""
-    return pages.redirect(package_paths.package_path(call.path["repository"], call.path["name"]))
-
-
 @routes.post(PATH, allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Create URL", "", "kind", page=lambda c: package_paths.package_path(*c.path.values()))
 async def create(call: Call) -> StreamResponse:
     """Create a feed or badge URL with a key, and display it once."""
     hub, kind = call.hub, form_text(call, "kind")

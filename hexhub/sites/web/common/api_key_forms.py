@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from cluster import View
 
+FIELDS = "preset=Permissions, package*, fetch_packages, project*, days=Days until expiry"
 LIFETIMES = {"30": 30, "90": 90, "365": 365, "": None}
 """The forms' expiry options, in days."""
 

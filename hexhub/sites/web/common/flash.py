@@ -16,7 +16,7 @@ from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import ChangeNotice
 from hexhub.http.call import Call
 from hexhub.sites.shared.accounts import request_notices
-from hexhub.sites.web.common import form_actions
+from hexhub.sites.web.common import forms
 
 COOKIE = "hexhub-flash"
 MAX_AGE_S = 60
@@ -31,8 +31,8 @@ OMISSION_SIZE = 300
 def attach_default(call: Call, response: StreamResponse) -> None:
     """Attach the form's confirmation to its redirect, unless the handler set one."""
     is_missing = response.status == 303 and COOKIE not in response.cookies
-    if is_missing and (message := form_actions.confirmation(call)):
-        attach(call, response, message)
+    if is_missing and (message := forms.of(call).confirmation):
+        attach(call, response, forms.fill(call, message))
 
 
 def attach(call: Call, response: StreamResponse, message: str) -> None:

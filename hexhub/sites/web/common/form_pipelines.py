@@ -6,8 +6,6 @@ Sensitive forms require authentication within the last hour.
 from __future__ import annotations
 
 import asyncio
-import re
-from collections.abc import Callable
 from urllib.parse import quote
 
 from aiohttp.web import StreamResponse
@@ -22,6 +20,7 @@ from hexhub.sites.shared.accounts import request_notices
 from hexhub.sites.web.common import (
     browser_sessions,
     flash,
+    forms,
     interrupted_forms,
     lockouts,
     pages,
@@ -33,26 +32,9 @@ SIGNED_IN = Access("who is signed in", credentials=True)
 RECENTLY_AUTHENTICATED = Access("who is signed in and gave the password lately", credentials=True)
 ANYONE = pages.ANYONE
 
-PAGES_OF_FORMS = (
-    (re.compile(r"/orgs/([^/]+)/(members|keys|policies)(/.*)?"), r"/orgs/\1?show=\2"),
-    (re.compile(r"(/orgs/[^/]+/publishing|/dashboard/[a-z]+|/admin/[a-z-]+)/.*"), r"\1"),
-    (re.compile(r"(/dashboard|/admin|/login)/(profile|checks|code|link)"), r"\1"),
-    (re.compile(r"(/login/confirm)/(code|mail)"), r"\1"),
-    (re.compile(r"/logout|/theme"), "/"),
-)
-"""Maps form action paths to the pages that contain the forms."""
-ROUND_TRIP_ROUTES = frozenset(
-    (
-        *("/oauth/authorize", "/oauth/device", "/oauth/device/authorize"),
-        *("/dashboard/keys", "/setup/key"),
-        *(f"/dashboard/security/{step}" for step in ("begin", "setup", "confirm")),
-    )
-)
-"""The routes for a first credential, for which a round trip to the SSO provider is enough."""
-
 
 class ReauthenticationRequired(Exception):
-    """A request to one of `ROUND_TRIP_ROUTES` would grant administrative access."""
+    """A form that accepts a round trip would grant administrative access."""
 
 
 def require_reauthentication(call: Call) -> None:
@@ -64,51 +46,33 @@ def require_reauthentication(call: Call) -> None:
 def _is_confirmed(call: Call) -> bool:
     session = require_session(call)[1]
     return sessions.is_recently_confirmed(session, call.now) or (
-        call.route.pattern in ROUND_TRIP_ROUTES
-        and sessions.has_recent_round_trip(session, call.now)
+        forms.of(call).accepts_round_trip and sessions.has_recent_round_trip(session, call.now)
     )
 
 
-def page_of_form(call: Call) -> str:
-    """Return the page that contains the form of the requested path."""
-    path = call.raw_path
-    for pattern, page in PAGES_OF_FORMS:
-        if found := pattern.fullmatch(path):
-            return found.expand(page)
-    return path
-
-
-async def form_pipeline(
-    call: Call, handler: Handler, *, page_of: Callable[[Call], str] = page_of_form
-) -> StreamResponse:
-    """Check the CSRF token and require sign-in or reauthentication, then run the handler.
-
-    `page_of` returns the page to go back to when the form's action path has no page.
-    """
-
+async def form_pipeline(call: Call, handler: Handler) -> StreamResponse:
+    """Check the CSRF token and require sign-in or reauthentication, then run the handler."""
     sent = call.request.method not in ("GET", "HEAD")
-
-    def form_page() -> str:
-        return browser_sessions.local_path(return_paths.origin_page(call, page_of(call)))
+    form_page = browser_sessions.local_path(return_paths.origin_page(call))
 
     async def checked(call: Call) -> StreamResponse:
         allow = call.route.allow
         if sent:
             if browser_sessions.form_session_expired(call):
-                return _interrupt(call, "/login", form_page())
+                return _interrupt(call, "/login", form_page)
             browser_sessions.check_csrf(call)
         else:
             browser_sessions.ensure_visitor_cookie(call)
         if allow.credentials and call.session is None:
-            return _interrupt(call, "/login", form_page())
+            return _interrupt(call, "/login", form_page)
         if allow is RECENTLY_AUTHENTICATED and not _is_confirmed(call):
-            return _interrupt(call, "/login/confirm", form_page())
+            return _interrupt(call, "/login/confirm", form_page)
         try:
             response = await handler(call)
         except ReauthenticationRequired:
-            return _interrupt(call, "/login/confirm", form_page())
+            return _interrupt(call, "/login/confirm", form_page)
         except lockouts.ConfirmationRequired as warning:
-            return lockouts.confirmation_page(call, warning, form_page())
+            return lockouts.confirmation_page(call, warning, form_page)
         if sent and allow.credentials:
             flash.attach_default(call, response)
         if sent and response.status == 303:
@@ -116,10 +80,10 @@ async def form_pipeline(
         return response
 
     async def once(call: Call) -> StreamResponse:
-        return await repeated_forms.run_once(call, checked, form_page())
+        return await repeated_forms.run_once(call, checked, form_page)
 
     with change_notices.collecting(asyncio.current_task):
-        return await pages.web(call, once if sent else checked, page_of=page_of)
+        return await pages.web(call, once if sent else checked)
 
 
 async def link_pipeline(call: Call, handler: Handler) -> StreamResponse:

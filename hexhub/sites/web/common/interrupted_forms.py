@@ -1,39 +1,30 @@
 """Retains a form while its user signs in, confirms the password or enrolls in 2FA.
 
 The next page offers it again, only to the same account, and nothing is saved until the user selects
-its button. The values travel in an encrypted cookie, without passwords, codes and keys.
+its button. The values travel in an encrypted cookie, without the undeclared fields.
 """
 
 from __future__ import annotations
 
 import base64
-import re
 import secrets
 import zlib
 
 import msgspec
 from aiohttp.web import StreamResponse
+from msgspec.structs import replace
 
 from hexhub.errors import Malformed
 from hexhub.formats.crypto import sealed
 from hexhub.http import otp
 from hexhub.http.call import Call
-from hexhub.sites.web.common import browser_sessions, enrollment, form_actions
+from hexhub.sites.web.common import browser_sessions, enrollment, forms
 
 COOKIE = "hexhub-typed"
 MAX_AGE_S = 3600
 SIZE_MAX = 3500
 """Browsers limit a cookie to 4 KB."""
 UNPACKED_MAX = 64 * 1024
-SECRETS = {
-    "current": "Current password",
-    "password": "Password",
-    "code": "Authentication code",
-    "token": "License or API key",
-}
-"""The labels of the fields that the user must enter again."""
-INTERNAL = re.compile(r"once|account|origin_page|return|shown|confirm_\w+|act|old|edit|back")
-"""The fields that mean nothing to the user."""
 
 
 class Interrupted(msgspec.Struct, array_like=True):
@@ -45,11 +36,7 @@ class Interrupted(msgspec.Struct, array_like=True):
     subject: str
     fields: dict[str, str] | None
     secrets: dict[str, str]
-
-    def details(self) -> dict[str, str]:
-        """Return the values to show."""
-        fields = (self.fields or {}).items()
-        return {name: value for name, value in fields if value and not INTERNAL.fullmatch(name)}
+    labels: dict[str, str] = {}
 
 
 def account_tag(call: Call) -> str:
@@ -62,26 +49,22 @@ def save(call: Call, response: StreamResponse) -> None:
     """Add the submitted form to the cookie, beside those of other tabs."""
     if _is_authenticating(call):
         return
-    fields = {
-        str(name): value
-        for name, value in call.body.items()
-        if isinstance(value, str) and name != "csrf" and name not in SECRETS
-    }
-    # A consent must be given on the page that describes it, and a file cannot be retained.
-    is_whole = not call.route.pattern.startswith(("/oauth/", "/invitation")) and not any(
-        isinstance(value, bytes) for value in call.body.values()
-    )
+    declared, fields = forms.of(call), forms.safe_fields(call)
+    secret_labels = forms.entered_secrets(call)
+    # Without a file or an undeclared field, the offer would be a different change.
+    filled = {name for name, value in call.body.items() if value} - {"csrf", *secret_labels}
     form = Interrupted(
         account_tag(call) or fields.get("account", "")[:24],
-        form_actions.label(call),
+        forms.fill(call, declared.button),
         browser_sessions.local_path(call.request.raw_path),
         " ".join(value for name, value in call.path.items() if not name.startswith("act"))[:200],
-        fields if is_whole else None,
-        {name: label for name, label in SECRETS.items() if call.body.get(name)},
+        fields if filled <= fields.keys() else None,
+        secret_labels,
+        {name: declared.label(name) or "" for name in fields},
     )
-    forms = [*(each for each in _read(call) if each != form), form]
-    notices = [msgspec.structs.replace(each, fields=None, url="") for each in forms[-10:]]
-    for candidate in (forms, [*notices[:-1], form], notices):
+    saved = [*(each for each in _read(call) if each != form), form]
+    notices = [replace(each, fields=None, url="", labels={}) for each in saved[-10:]]
+    for candidate in (saved, [*notices[:-1], form], notices):
         text = msgspec.json.encode(candidate)
         nonce = secrets.token_bytes(sealed.NONCE_SIZE)
         wrapped = sealed.wrap(call.hub.keys.sealing_key, COOKIE, zlib.compress(text), nonce)

@@ -11,7 +11,7 @@ from aiohttp.web import Response
 from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import LOCKOUTS, ChangeNotice
 from hexhub.http.call import Call
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import forms, pages
 
 if TYPE_CHECKING:
     from cluster import Transaction
@@ -32,12 +32,12 @@ class ConfirmationRequired(Exception):
 
 def confirmation_page(call: Call, warning: ConfirmationRequired, back: str) -> Response:
     """Render a lockout warning (422) with a form that resubmits the change as confirmed."""
-    fields = {name: value for name, value in call.body.items() if isinstance(value, str)}
     return pages.page(
         "common/lockout.html",
         status=422,
         paragraphs=warning.args,
-        fields=fields | {warning.field: "yes"},
+        fields=forms.safe_fields(call) | {warning.field: "yes"},
+        secrets=forms.entered_secrets(call),
         existing=warning.existing,
         back=back,
     )

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import gzip
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextvars import ContextVar
 from functools import cache, partial
 from http import HTTPStatus
@@ -35,8 +35,8 @@ from hexhub.sites.web.common import (
     enrollment,
     flash,
     form_errors,
-    form_state,
     formatting,
+    forms,
     interrupted_forms,
     package_filters,
     return_paths,
@@ -113,7 +113,7 @@ def templates() -> Environment:
     environment.globals.update(
         asset=static_files.url_for,
         form_identity=_form_identity,
-        typed=lambda *args: form_state.values_for(_CALL.get(), *args),
+        typed=lambda *args: forms.values_for(_CALL.get(), *args),
         owner_removal_problem=owners.removal_problem,
         snippet=setup_snippets.snippet,
         version=__version__,
@@ -292,15 +292,10 @@ def page_number(call: Call, name: str = "page") -> int:
     return max(1, int(text[:9])) if text.isascii() and text.isdigit() else 1
 
 
-async def web(
-    call: Call, handler: Handler, *, page_of: Callable[[Call], str] = return_paths.requested
-) -> StreamResponse:
-    """Authenticate the session, enforce required 2FA, run a handler and render errors as HTML.
-
-    `page_of` returns the page that contains a submitted form.
-    """
+async def web(call: Call, handler: Handler) -> StreamResponse:
+    """Authenticate the session, enforce required 2FA, run a handler and render errors as HTML."""
     await _compile_templates(call.route.handler)
-    response = await _handle(call, handler, page_of)
+    response = await _handle(call, handler)
     if call.session is not None:
         # A sibling host's images and scripts are requested with the cookie too. Whether they load
         # would reveal private names.
@@ -308,7 +303,7 @@ async def web(
     return response
 
 
-async def _handle(call: Call, handler: Handler, page_of: Callable[[Call], str]) -> StreamResponse:
+async def _handle(call: Call, handler: Handler) -> StreamResponse:
     token = _CALL.set(call)
     try:
         await browser_sessions.authenticate_session(call)
@@ -317,7 +312,7 @@ async def _handle(call: Call, handler: Handler, page_of: Callable[[Call], str]) 
             return redirect(f"/login?return={quote(call.request.raw_path)}")
         if enrollment.blocks(call):
             browser_sessions.check_csrf(call)  # or another site could prefill the form
-            response = redirect(enrollment.start_url(return_paths.origin_page(call, page_of(call))))
+            response = redirect(enrollment.start_url(return_paths.origin_page(call)))
             interrupted_forms.save(call, response)
             return response
         return await handler(call)

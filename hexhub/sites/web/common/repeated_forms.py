@@ -22,10 +22,8 @@ from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.schema import Membership, SpentToken, User
-from hexhub.sites.web.common import browser_sessions, flash, pages, return_paths
+from hexhub.sites.web.common import browser_sessions, flash, forms, pages, return_paths
 
-REPEATABLE = frozenset({"/login", "/admin/backups/download"})
-"""A browser that abandons the first response needs a second one: a session cookie, or a file."""
 RESULTS_MAX = 500
 FORWARDED = "X-HexHub-Repeat"
 FORWARD_WAIT = timedelta(seconds=15)
@@ -45,7 +43,7 @@ _results: dict[tuple[str, str, str | None], asyncio.Future[_Result | None]] = {}
 
 async def run_once(call: Call, handler: Handler, page: str) -> StreamResponse:
     """Run a form's handler, unless the request is a repeat. `page` contains the form."""
-    if not call.body.get("once") or call.route.pattern in REPEATABLE:
+    if not call.body.get("once") or forms.of(call).is_repeatable:
         return await handler(call)
     id, node = _identify(call), call.hub.node.settings.name
     key = node, id, call.visitor  # after a sign-out, the next user cannot reload a secret

@@ -17,6 +17,8 @@ from hexhub.sites.web.common.form_pipelines import form_text
 
 ONLY = (("prerelease", "Pre-releases only, such as 1.2.0-dev.7"), ("all", "All releases"))
 RESTORABLE_SHOWN = 200
+FIELDS = "keep=Releases to keep, keep_days=Days to keep, only=Releases to remove"
+SAVE = "Save retention policy", "Retention policy saved.", FIELDS
 
 
 def template_context(view: View, repository: str, package: str = "") -> dict[str, Any]:

@@ -7,7 +7,7 @@ from urllib.parse import quote, unquote_plus
 from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
-from hexhub.sites.web.common import browser_sessions
+from hexhub.sites.web.common import browser_sessions, forms
 
 HOME = "/dashboard"
 SIGN_IN_PAGES = ("/login", "/signup", "/password")
@@ -24,11 +24,11 @@ def requested(call: Call) -> str:
     return browser_sessions.local_path(call.parameter("return"), HOME)
 
 
-def origin_page(call: Call, otherwise: str = "") -> str:
+def origin_page(call: Call) -> str:
     """Return the URL of the page that shows a form, or from which it was submitted."""
     if call.route.method == "GET":
         return call.request.raw_path
-    return browser_sessions.local_path(call.body.get(ORIGIN_FIELD), otherwise)
+    return browser_sessions.local_path(call.body.get(ORIGIN_FIELD), forms.page_of(call))
 
 
 def with_return(page: str, back: str) -> str:

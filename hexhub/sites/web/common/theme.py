@@ -6,7 +6,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common import browser_sessions, forms, pages
 
 routes = Routes(pages.web)
 
@@ -14,6 +14,7 @@ A_YEAR_S = 365 * 86_400
 
 
 @routes.post("/theme", allow=pages.ANYONE)
+@forms.Form(page="/")
 async def choose(call: Call) -> StreamResponse:
     """Store the selected color theme in a cookie, and redirect back to the page."""
     response = pages.redirect(browser_sessions.local_path(call.body.get("back"), "/"))

@@ -15,7 +15,8 @@ from hexhub.sites.web.common.form_pipelines import form_text
 if TYPE_CHECKING:
     from cluster import Transaction, View
 
-FIELDS = ("issuer", "sources", "workflow", "branch", "environment")
+FIELDS = "package, issuer=CI provider, sources=Source repository, workflow, branch, environment"
+ADD = "Add trusted publisher", "Trusted publisher added.", FIELDS
 NAMES = {"claims": "sources"}
 """Maps domain field names to form field names."""
 _TERMS = attrgetter("issuer", "claims", "workflow", "environment")

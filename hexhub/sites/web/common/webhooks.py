@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from posixpath import dirname
 from urllib.parse import urlsplit
 
 from aiohttp.web import Response, StreamResponse
@@ -11,10 +12,11 @@ from cluster import View
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
+from hexhub.http.routes import Handler
 from hexhub.runtime.outbound import http_client
 from hexhub.schema import Hook
 from hexhub.sites.shared.administration import webhooks as shared
-from hexhub.sites.web.common import form_errors, pages
+from hexhub.sites.web.common import form_errors, forms, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 GROUPS = (
@@ -37,10 +39,27 @@ HUB_GROUPS = (
     ("rule.*", "Rules"),
     ("backup.*", "Backups"),
 )
-ACTS = ("test", "on", "off", "secret", "remove", "again")
+ADD_FORM = forms.Form("Add webhook", fields="url=URL, format, which=Events, event:*")
+ACTS = {
+    "test": ("Send test event", "Delivery queued."),
+    "on": ("Enable webhook", "Webhook enabled."),
+    "off": ("Disable webhook", "Webhook disabled."),
+    "secret": ("Rotate webhook secret", ""),
+    "remove": ("Remove webhook", "Webhook removed."),
+    "again": ("Redeliver event", "Delivery queued."),
+}
 
 Page = Callable[..., Response]
 """Renders the organization or administration template."""
+
+
+def declare_actions(handler: Handler) -> Handler:
+    """Declare the forms of `perform_action`."""
+    for act, texts in ACTS.items():
+        forms.Form(*texts, "delivery=", page=lambda c: dirname(c.raw_path), when=f"act={act}")(
+            handler
+        )
+    return handler
 
 
 def overview(

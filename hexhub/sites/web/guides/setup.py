@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Membership, Owner, Release
 from hexhub.sites.shared.catalog import git_releases, visibility
-from hexhub.sites.web.common import api_key_forms, form_errors, pages, setup_snippets
+from hexhub.sites.web.common import api_key_forms, form_errors, forms, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     form_pipeline,
@@ -30,6 +30,7 @@ from hexhub.snippets import Secret, Target
 routes = Routes(form_pipeline)
 
 PLAIN = "/setup/plain"
+FIELDS = "repository, organization, preset=Permissions, project, tool=, place=, plain="
 KEY_LIFETIME = timedelta(days=365)
 PUBLISH_KEY_LIFETIME = timedelta(days=30)
 ORGANIZATION_PLACEHOLDER = "ORGANIZATION"
@@ -69,13 +70,8 @@ async def show_plain(call: Call) -> StreamResponse:
     return await _page(call, _repository(call), None)
 
 
-@routes.get("/setup/key", allow=RECENTLY_AUTHENTICATED)
-async def return_to_setup(call: Call) -> StreamResponse:
-    """The URL that the key form leaves opens the setup page."""
-    return pages.redirect("/setup")
-
-
 @routes.post("/setup/key", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Generate API key", fields=FIELDS, page="/setup", accepts_round_trip=True)
 async def generate_key(call: Call) -> StreamResponse:
     """Generate an API key and show it once, embedded in the snippets."""
     repository = _repository(call)

@@ -16,7 +16,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Invitation, Organization
 from hexhub.sites.shared.accounts import account_emails, invitations as shared
-from hexhub.sites.web.common import edit_forms, form_errors, pages, return_paths
+from hexhub.sites.web.common import edit_forms, form_errors, forms, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -73,6 +73,8 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/invitations", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Revoke invitation", "Invitation revoked.", "email, role", when="act=withdraw")
+@forms.Form("Invite members", fields="email, role")
 async def change(call: Call) -> StreamResponse:
     """Send or resend invitations, or withdraw one if `act` is `withdraw`."""
     found, address = require_organization_admin(call), form_text(call, "email")
@@ -165,6 +167,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/invitation", allow=pages.LINK_HOLDER)
+@forms.Form("Join organization")
 async def join(call: Call) -> StreamResponse:
     """Accept as the signed-in user, or create an account even if registration is closed."""
     store, token_hash = call.hub.store, _token_hash(call)

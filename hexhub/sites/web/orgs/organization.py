@@ -37,6 +37,7 @@ from hexhub.sites.web.common import (
     audit_log,
     edit_forms,
     form_errors,
+    forms,
     lockouts,
     pages,
 )
@@ -54,6 +55,9 @@ contested = Routes(form_pipeline)
 routes = Routes(form_pipeline)
 
 TABS = ("packages", "members", "keys", "policies", "audit")
+MEMBERS, KEYS, POLICIES = (f"/orgs/{{name}}?show={tab}" for tab in ("members", "keys", "policies"))
+POLICY_FIELDS = "policy, description, visibility, *:*, old="
+KEY_CHANGED = "Permissions of {key} changed."
 ROLES = ("read", "write", "admin")
 PRESET_OF_MAY = {
     "write": key_presets.PUBLISH,
@@ -93,6 +97,7 @@ async def _list_page(
 
 
 @routes.post("/orgs", allow=SIGNED_IN)
+@forms.Form("Create organization", "Organization created.", "name")
 async def create(call: Call) -> StreamResponse:
     """Create an organization; its creator administers it."""
     try:
@@ -114,12 +119,6 @@ async def show(call: Call) -> StreamResponse:
     if call.query.get("show") == "audit" and "export" in call.query:
         return await audit_log.export(call, ("organization", _require_member(call).name))
     return await _page(call)
-
-
-@routes.get("/orgs/{name}/manage", allow=RECENTLY_AUTHENTICATED)
-async def return_to_organization(call: Call) -> StreamResponse:
-    """Redirect to the organization after reauthentication."""
-    return pages.redirect(f"/orgs/{_require_member(call).name}?show=members")
 
 
 def _require_member(call: Call) -> Organization:
@@ -252,6 +251,7 @@ def _format_errors(error: Invalid) -> str:
 
 
 @routes.post("/orgs/{name}/members", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Add member", "Member added.", "who=User, role", page=MEMBERS)
 async def add_member(call: Call) -> StreamResponse:
     """Add a member."""
     found = _require_admin(call)
@@ -273,6 +273,8 @@ async def add_member(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/members/{who}", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Remove member", "Member removed.", "role", page=MEMBERS, when="role=")
+@forms.Form("Change role", "Role changed.", "role", page=MEMBERS)
 async def change_member(call: Call) -> StreamResponse:
     """Change a role, or remove a member (empty `role`) and show the keys they created.
 
@@ -307,13 +309,11 @@ async def change_member(call: Call) -> StreamResponse:
         return await _page(call, tab="members", error_message=error_message, status=422)
     if not role and who == call.actor.name:
         return pages.redirect("/orgs", message=f"You left {found.name}.")
-    return pages.redirect(
-        f"/orgs/{found.name}?show={'keys' if left else 'members'}",
-        message="Role changed." if role else "Member removed.",
-    )
+    return pages.redirect(f"/orgs/{found.name}?show={'keys' if left else 'members'}")
 
 
 @routes.post("/orgs/{name}/keys", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Create API key", fields=f"key=Name, may=, {api_key_forms.FIELDS}", page=KEYS)
 async def create_key(call: Call) -> StreamResponse:
     """Create a key of the organization; only this page shows its secret."""
     found, hub = _require_admin(call), call.hub
@@ -353,6 +353,7 @@ def _key_permissions(call: Call, organization: str) -> list[dict[str, str | None
 
 
 @routes.post("/orgs/{name}/keys/revoke", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Revoke API key", "API key revoked.", "key=API key", page=KEYS)
 async def revoke_key(call: Call) -> StreamResponse:
     """Revoke a key of the organization."""
     found = _require_admin(call)
@@ -363,6 +364,8 @@ async def revoke_key(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/keys/administration", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Revoke admin permission", KEY_CHANGED, "key=API key, may=", page=KEYS, when="may=")
+@forms.Form("Grant admin permission", KEY_CHANGED, "key=API key, may=", page=KEYS)
 async def change_administration(call: Call) -> StreamResponse:
     """Grant or revoke a key's permission to administer the organization."""
     found = _require_admin(call)
@@ -376,6 +379,7 @@ async def change_administration(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/policies", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Save policy", "Policy {policy} saved.", POLICY_FIELDS, page=POLICIES)
 async def put_policy(call: Call) -> StreamResponse:
     """Create or change a policy."""
     found = _require_admin(call)
@@ -407,6 +411,7 @@ async def put_policy(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/policies/delete", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Delete policy", "Policy deleted.", "policy", page=POLICIES)
 async def delete_policy(call: Call) -> StreamResponse:
     """Delete a dependency policy."""
     found = _require_admin(call)

@@ -19,6 +19,7 @@ from hexhub.schema import Organization, PublishingRules
 from hexhub.sites.web.common import (
     edit_forms,
     form_errors,
+    forms,
     lockouts,
     pages,
     pending_approvals,
@@ -35,6 +36,8 @@ from hexhub.sites.web.orgs.organization_webhooks import require_organization_adm
 
 routes = Routes(form_pipeline)
 
+PAGE = "/orgs/{name}/publishing"
+FIELDS = "secret_scan*, approvals, require_ci_mapping, immutable_releases"
 SECRET_SCANS = (
     ("warn", "Warn: publish the release and notify its owners"),
     ("block", "Block: reject the release"),
@@ -102,6 +105,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/publishing", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Save publishing rules", "Publishing rules saved.", FIELDS)
 async def change(call: Call) -> StreamResponse:
     """Save the publishing rules."""
     found = require_organization_admin(call)
@@ -133,6 +137,9 @@ async def change(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/publishing/retention", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Remove retention policy", "Retention policy removed.", page=PAGE, when="act=remove")
+@forms.Form(*retention_form.SAVE, page=PAGE, when="act=save")
+@forms.Form("Preview retention policy", fields=retention_form.FIELDS, page=PAGE)
 async def update_retention(call: Call) -> StreamResponse:
     """Save, preview or remove the organization's retention policy."""
     found = require_organization_admin(call)
@@ -143,6 +150,7 @@ async def update_retention(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/publishing/restore", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Restore release", "Release restored.", "package, version", page=PAGE)
 async def restore(call: Call) -> StreamResponse:
     """Restore a release that a retention policy removed."""
     found = require_organization_admin(call)

@@ -42,6 +42,7 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/webhooks", allow=RECENTLY_AUTHENTICATED)
+@webhooks.ADD_FORM
 async def add(call: Call) -> StreamResponse:
     """Create a webhook."""
     found = require_organization_admin(call)
@@ -56,6 +57,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/webhooks/{id}", allow=RECENTLY_AUTHENTICATED)
+@webhooks.declare_actions
 async def perform_action(call: Call) -> StreamResponse:
     """Test, enable, disable or remove a webhook, rotate its secret, or redeliver an event."""
     found = require_organization_admin(call)

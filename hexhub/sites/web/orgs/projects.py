@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ProjectFindings, ProjectLock
 from hexhub.sites.shared.projects import projects_locks, projects_sbom
-from hexhub.sites.web.common import chart, pages, setup_snippets
+from hexhub.sites.web.common import chart, forms, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     SIGNED_IN,
     form_pipeline,
@@ -32,10 +32,8 @@ routes = Routes(form_pipeline)
 PATH = "/orgs/{name}/projects"
 ONE = PATH + "/{project}"
 FINDINGS_SHOWN_MAX = 500
-CONFIRMATIONS = {
-    "accept": "The advisory was accepted.",
-    "revoke": "The acceptance was revoked.",
-}
+ACCEPTANCE_FIELDS = "advisory, scope, reason, expires_on, ref="
+REVOKED = "The acceptance was revoked."
 
 
 def _organization(call: Call, role: str = "read") -> str:
@@ -71,12 +69,14 @@ async def list_for_organization(call: Call) -> StreamResponse:
 
 
 @routes.post(PATH, allow=SIGNED_IN)
+@forms.Form("Revoke acceptance", REVOKED, "advisory, project", when="act=revoke")
+@forms.Form("Upload lock file", fields="project, ref, third_party")
 async def upload(call: Call) -> StreamResponse:
     """Upload a lock file, or revoke an acceptance that this page lists."""
     name = _organization(call, "write")
     if form_text(call, "act") == "revoke":
         await _revoke(call)
-        return pages.redirect(f"/orgs/{name}/projects", message=CONFIRMATIONS["revoke"])
+        return pages.redirect(f"/orgs/{name}/projects")
     data = call.body.get("lock")
     try:
         project = projects.project_name(form_text(call, "project"))
@@ -231,6 +231,10 @@ async def lock_file(call: Call) -> StreamResponse:
 
 
 @routes.post(ONE, allow=SIGNED_IN)
+@forms.Form("Revoke acceptance", REVOKED, "advisory, project", when="act=revoke")
+@forms.Form("Remove project", "Project removed.", when="act=remove")
+@forms.Form("Remove branch or tag", fields="ref", when="act=remove-ref")
+@forms.Form("Accept advisory", "The advisory was accepted.", ACCEPTANCE_FIELDS)
 async def change(call: Call) -> StreamResponse:
     """Accept an advisory, revoke an acceptance, or remove a ref or the project."""
     name, act = _organization(call, "write"), form_text(call, "act")
@@ -240,7 +244,7 @@ async def change(call: Call) -> StreamResponse:
             projects.remove, call.origin, name, lock.project, None, call.now
         ):
             pass
-        return pages.redirect(f"/orgs/{name}/projects", message="Project removed.")
+        return pages.redirect(f"/orgs/{name}/projects")
     if act == "remove-ref" and form_text(call, "ref"):
         await store.transact(projects.remove, call.origin, name, lock.project, lock.ref, call.now)
         with store.view() as view:
@@ -265,7 +269,7 @@ async def change(call: Call) -> StreamResponse:
             return await _project_page(call, lock, error.errors)
     else:
         raise NotFound
-    return pages.redirect(projects_json.page_path(lock), message=CONFIRMATIONS[act])
+    return pages.redirect(projects_json.page_path(lock))
 
 
 async def _revoke(call: Call) -> None:

@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Publisher
 from hexhub.sites.shared.urls import package_paths
-from hexhub.sites.web.common import form_errors, lockouts, pages, trusted_publishing_form
+from hexhub.sites.web.common import form_errors, forms, lockouts, pages, trusted_publishing_form
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -74,6 +74,9 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{name}/publishers", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Remove publisher", "Trusted publisher removed.", "package, id=", when="act=remove")
+@forms.Form("Revoke access", "Fetch access revoked.", "repository, package, id=", when="act=revoke")
+@forms.Form(*trusted_publishing_form.ADD)
 async def change(call: Call) -> StreamResponse:
     """Add a publisher, remove one (`act` is `remove`), or revoke its fetch access (`revoke`)."""
     found, package = require_organization_admin(call), form_text(call, "package")

@@ -16,7 +16,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Release, StagedRelease
 from hexhub.sites.shared.urls import package_paths
-from hexhub.sites.web.common import form_errors, pages, pending_approvals
+from hexhub.sites.web.common import form_errors, forms, pages, pending_approvals
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -46,6 +46,8 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post(PATH, allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Reject release", "Release rejected.", "reason", when="act=reject")
+@forms.Form("Approve release", fields="checksum=, docs_checksum=")
 async def decide(call: Call) -> StreamResponse:
     """Approve or reject the release, according to `act`."""
     path, store = call.path, call.hub.store
@@ -55,7 +57,7 @@ async def decide(call: Call) -> StreamResponse:
         if form_text(call, "act") == "reject":
             reason = form_text(call, "reason")
             await store.transact(approvals.reject, call.origin, *where, reason, call.now)
-            return pages.redirect("/staged", message="Release rejected.")
+            return pages.redirect("/staged")
         reviewed = approvals.ReviewedChecksums(
             form_text(call, "checksum"), form_text(call, "docs_checksum")
         )

@@ -21,6 +21,7 @@ from hexhub.sites.shared.urls import package_paths
 from hexhub.sites.web.common import (
     edit_forms,
     form_errors,
+    forms,
     lockouts,
     pages,
     pending_approvals,
@@ -41,16 +42,17 @@ def _package_key(call: Call) -> tuple[str, str]:
     return call.path["repository"], call.path["name"]
 
 
-def _form_handler(*fields: str) -> Callable[[Callable[[Call], Awaitable[str | None]]], Handler]:
-    """Redirect to the package with the handler's message, or show errors at these fields."""
+def _form(*declaration: str) -> Callable[[Callable[[Call], Awaitable[str | None]]], Handler]:
+    """Declare a form that redirects to the package with the handler's message, or shows errors."""
 
     def declare(change: Callable[[Call], Awaitable[str | None]]) -> Handler:
+        @forms.Form(*declaration, page=_to_package)
         @wraps(change)
         async def answered(call: Call) -> StreamResponse:
             try:
                 message = await change(call)
             except Invalid as error:
-                return await _render_errors(call, error, *fields)
+                return await _render_errors(call, error)
             return pages.redirect(_to_package(call), message=message)
 
         return answered
@@ -65,14 +67,8 @@ def _to_package(call: Call) -> str:
     return path if left else f"{path}?show=manage"
 
 
-@routes.get(PATH + "/{act}", allow=RECENTLY_AUTHENTICATED)
-async def return_to_package(call: Call) -> StreamResponse:
-    """Redirect to the package after reauthentication."""
-    return pages.redirect(_to_package(call))
-
-
 @routes.post(PATH + "/retire", allow=RECENTLY_AUTHENTICATED)
-@_form_handler("version", "reason", "message")
+@_form("Retire release", "Release retired.", "version, reason, message")
 async def retire(call: Call) -> None:
     """Retire a release, or all that are not retired yet."""
     why = releases.parse_retirement(form_text(call, "reason"), form_text(call, "message") or None)
@@ -86,7 +82,7 @@ async def retire(call: Call) -> None:
 
 
 @routes.post(PATH + "/unretire", allow=RECENTLY_AUTHENTICATED)
-@_form_handler()
+@_form("Unretire {version}", "Release {version} is no longer retired.", "version=")
 async def unretire(call: Call) -> None:
     """Undo a retirement."""
     await call.hub.store.transact(
@@ -95,7 +91,7 @@ async def unretire(call: Call) -> None:
 
 
 @routes.post(PATH + "/owner", allow=RECENTLY_AUTHENTICATED)
-@_form_handler("who", "level")
+@_form("Add owner", "Owner added.", "who=User, level")
 async def add_owner(call: Call) -> str | None:
     """Add an owner, or change an owner's level after a confirmation."""
     who, level = form_text(call, "who"), form_text(call, "level") or None
@@ -118,7 +114,7 @@ async def add_owner(call: Call) -> str | None:
 
 
 @routes.post(PATH + "/disown", allow=RECENTLY_AUTHENTICATED)
-@_form_handler()
+@_form("Remove owner {who}", "Owner removed.", "who=")
 async def remove_owner(call: Call) -> None:
     """Remove an owner."""
     await lockouts.transact(
@@ -127,14 +123,14 @@ async def remove_owner(call: Call) -> None:
 
 
 @routes.post(PATH + "/publisher", allow=RECENTLY_AUTHENTICATED)
-@_form_handler(*trusted_publishing_form.FIELDS)
+@_form(*trusted_publishing_form.ADD)
 async def add_publisher(call: Call) -> None:
     """Add a trusted publisher."""
     await trusted_publishing_form.add(call, *_package_key(call))
 
 
 @routes.post(PATH + "/unpublisher", allow=RECENTLY_AUTHENTICATED)
-@_form_handler()
+@_form("Remove trusted publisher", "Trusted publisher removed.", "id=")
 async def remove_publisher(call: Call) -> None:
     """Remove a trusted publisher."""
     await lockouts.transact(
@@ -143,7 +139,7 @@ async def remove_publisher(call: Call) -> None:
 
 
 @routes.post(PATH + "/approvals", allow=RECENTLY_AUTHENTICATED)
-@_form_handler("approvals")
+@_form("Save required approvals", "Required approvals saved.", "approvals")
 async def approvals(call: Call) -> str | None:
     """Set the number of required approvals, or vote to lower it."""
     _merge_rule(call, "approvals")
@@ -155,7 +151,7 @@ async def approvals(call: Call) -> str | None:
 
 
 @routes.post(PATH + "/secret-scan", allow=RECENTLY_AUTHENTICATED)
-@_form_handler("secret_scan_ignore")
+@_form("Save exemptions", "Secret scan exemptions saved.", "secret_scan_ignore=Exemptions")
 async def secret_scan_exemptions(call: Call) -> None:
     """Replace the package's secret scan exemptions."""
     _merge_rule(call, "secret_scan_ignore")
@@ -168,6 +164,10 @@ async def secret_scan_exemptions(call: Call) -> None:
 
 
 @routes.post(PATH + "/retention", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Inherit policy", "The organization's retention policy applies.", when="act=inherit")
+@forms.Form("Keep all releases", "All releases are retained.", when="act=keep_all")
+@forms.Form(*retention_form.SAVE, when="act=save")
+@forms.Form("Preview retention policy", fields=retention_form.FIELDS, page=_to_package)
 async def update_retention(call: Call) -> StreamResponse:
     """Save, preview or remove the package's retention policy."""
     more = await retention_form.submit(call, *_package_key(call))
@@ -180,14 +180,14 @@ async def update_retention(call: Call) -> StreamResponse:
 
 
 @routes.post(PATH + "/restore", allow=RECENTLY_AUTHENTICATED)
-@_form_handler()
+@_form("Restore {version}", "Release restored.", "package=, version=")
 async def restore(call: Call) -> None:
     """Restore a release that a retention policy removed."""
     await retention_form.restore(call, *_package_key(call))
 
 
 @routes.post(PATH + "/trusted-only", allow=RECENTLY_AUTHENTICATED)
-@_form_handler()
+@_form("Change restriction", "Publishing restriction changed.", "only=Only trusted publishers")
 async def restrict(call: Call) -> None:
     """Set whether only trusted publishers may publish the package."""
     only = form_text(call, "only") == "yes"
@@ -213,8 +213,9 @@ def _require_account(call: Call, who: str) -> None:
                 raise Invalid({"username": "unknown user"}) from None
 
 
-async def _render_errors(call: Call, error: Invalid, *fields: str) -> StreamResponse:
-    """Redisplay the form, with errors next to `fields` and any others above it."""
+async def _render_errors(call: Call, error: Invalid) -> StreamResponse:
+    """Redisplay the form, with errors next to its fields and any others above it."""
+    label = forms.of(call).label
     found = form_errors.field_messages(
         error.errors, username="who", **trusted_publishing_form.NAMES
     )
@@ -222,8 +223,8 @@ async def _render_errors(call: Call, error: Invalid, *fields: str) -> StreamResp
         call,
         *_package_key(call),
         tab="manage",
-        error_message=" ".join(message for name, message in found.items() if name not in fields),
-        errors={name: message for name, message in found.items() if name in fields},
+        error_message=" ".join(message for name, message in found.items() if not label(name)),
+        errors={name: message for name, message in found.items() if label(name)},
     )
     response.set_status(422)
     return response

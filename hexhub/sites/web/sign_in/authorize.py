@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from functools import partial
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from aiohttp.web import Response, StreamResponse
@@ -14,7 +13,7 @@ from hexhub.errors import BadRequest, OauthRefused
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import forms, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     form_pipeline,
@@ -51,7 +50,7 @@ def _consent_page(call: Call) -> str:
     return f"/oauth/authorize?{urlencode(fields, errors='replace')}"
 
 
-routes = Routes(partial(form_pipeline, page_of=_consent_page))
+routes = Routes(form_pipeline)
 
 
 async def _client(call: Call) -> tuple[OauthClient, str]:
@@ -112,6 +111,7 @@ def _origin(redirect_uri: str) -> str:
 
 
 @routes.get("/oauth/authorize", allow=RECENTLY_AUTHENTICATED)
+@forms.Form(accepts_round_trip=True)
 async def show_consent(call: Call) -> StreamResponse:
     """Show the consent form with the application and its requested scopes."""
     client, redirect_uri = await _client(call)
@@ -135,6 +135,7 @@ async def show_consent(call: Call) -> StreamResponse:
 
 
 @routes.post("/oauth/authorize", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Authorize application", page=_consent_page, accepts_round_trip=True)
 async def submit_consent(call: Call) -> StreamResponse:
     """Redirect to the application with an authorization code or `access_denied`."""
     hub, state, user = call.hub, _parameter(call, "state"), require_session(call)[0]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-from functools import partial
 from urllib.parse import quote
 
 from aiohttp.web import Response, StreamResponse
@@ -15,7 +14,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import DeviceCode
 from hexhub.services.limits.failed_attempts import DEVICE_OF_IP, DEVICE_OF_USER
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import forms, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     form_pipeline,
@@ -34,10 +33,11 @@ def _code_page(call: Call) -> str:
     return f"/oauth/device?user_code={quote(code, errors='replace')}" if code else "/oauth/device"
 
 
-routes = Routes(partial(form_pipeline, page_of=_code_page))
+routes = Routes(form_pipeline)
 
 
 @routes.get("/oauth/device", allow=RECENTLY_AUTHENTICATED)
+@forms.Form(accepts_round_trip=True)
 async def show(call: Call) -> StreamResponse:
     """Show the consent form if the URL has a valid code, and otherwise ask for the code."""
     code = device_codes.normalize_user_code(call.query.get("user_code"))
@@ -59,6 +59,7 @@ def _dashed(code: str) -> str:
 
 
 @routes.post("/oauth/device", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Authorize device", page=_code_page, accepts_round_trip=True)
 async def submit_code(call: Call) -> StreamResponse:
     """Validate the user code and redirect to the consent form."""
     code = device_codes.normalize_user_code(form_text(call, "user_code"))
@@ -89,6 +90,7 @@ def _find_pending(call: Call, code: object) -> DeviceCode:
 
 
 @routes.get("/oauth/device/authorize", allow=RECENTLY_AUTHENTICATED)
+@forms.Form(accepts_round_trip=True)
 async def show_consent(call: Call) -> StreamResponse:
     """Show the consent form with the client and its requested scopes."""
     return _consent(call, _find_pending(call, call.query.get("user_code")))
@@ -113,6 +115,7 @@ def _consent(
 
 
 @routes.post("/oauth/device/authorize", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Authorize device", page=_code_page, accepts_round_trip=True)
 async def submit_consent(call: Call) -> StreamResponse:
     """Authorize the client with the selected scopes, or deny the request."""
     store, user = call.hub.store, require_session(call)[0]

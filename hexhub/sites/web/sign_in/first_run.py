@@ -16,7 +16,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import User
 from hexhub.schema.public_packages import ALLOW
-from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common import browser_sessions, forms, pages
 from hexhub.sites.web.common.form_pipelines import form_text, link_pipeline
 
 routes = Routes(link_pipeline)
@@ -58,6 +58,7 @@ def _initialize(tx: Transaction, call: Call, hashed: str | None) -> User:
 
 
 @routes.post("/first-run", allow=pages.LINK_HOLDER)
+@forms.Form(fields="username, email, organization, public_packages")
 async def create(call: Call) -> StreamResponse:
     """Create the administrator and sign them in, which invalidates the link."""
     token = _check_token(call)

@@ -17,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Link
 from hexhub.sites.shared.accounts import account_emails
-from hexhub.sites.web.common import browser_sessions, interrupted_forms, pages, return_paths
+from hexhub.sites.web.common import browser_sessions, forms, interrupted_forms, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     ANYONE,
     SIGNED_IN,
@@ -92,6 +92,7 @@ def form(call: Call, back: str, error_message: str | None = None, status: int = 
 
 
 @routes.post("/login", allow=ANYONE)
+@forms.Form(is_repeatable=True)
 async def sign_in(call: Call) -> StreamResponse:
     """Sign in with a password. Timing does not reveal whether the username exists."""
     try:
@@ -141,6 +142,7 @@ async def continue_sign_in(
 
 
 @routes.post("/login/code", allow=ANYONE)
+@forms.Form(page="/login")
 async def second_factor(call: Call) -> StreamResponse:
     """Complete the sign-in with an authenticator code or a recovery code."""
     hub, ticket, typed = call.hub, form_secret(call, "ticket"), form_text(call, "code")
@@ -290,6 +292,7 @@ async def confirm(call: Call) -> StreamResponse:
 
 
 @routes.post("/login/confirm/code", allow=SIGNED_IN)
+@forms.Form(page="/login/confirm")
 async def confirm_by_code(call: Call) -> StreamResponse:
     """Reauthenticate with a second factor, for providers that cannot force a new sign-in."""
     user, session = require_session(call)
@@ -308,6 +311,7 @@ async def confirm_by_code(call: Call) -> StreamResponse:
 
 
 @routes.post("/login/confirm/mail", allow=SIGNED_IN)
+@forms.Form(page="/login/confirm")
 async def mail_link(call: Call) -> StreamResponse:
     """Email a reauthentication link to a user who has no usable password."""
     if not _may_mail(call):
@@ -342,6 +346,7 @@ async def confirm_by_link(call: Call) -> StreamResponse:
 
 
 @routes.post("/logout", allow=ANYONE)
+@forms.Form(page="/")
 async def sign_out(call: Call) -> StreamResponse:
     """Revoke the current browser session."""
     if call.session is not None:

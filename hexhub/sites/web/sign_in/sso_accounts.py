@@ -27,7 +27,7 @@ from hexhub.schema import Identity
 from hexhub.services.oidc.sso_client import ProviderSettings, ProviderUser
 from hexhub.services.sso import sso_group_roles, sso_rechecks
 from hexhub.sites.shared.accounts import account_emails
-from hexhub.sites.web.common import browser_sessions, pages, return_paths
+from hexhub.sites.web.common import browser_sessions, forms, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
     ANYONE,
     RECENTLY_AUTHENTICATED,
@@ -366,6 +366,7 @@ def _settings_page(call: Call, error_message: str | None, status: int = 200) -> 
 
 
 @routes.post("/dashboard/sso/unlink", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Unlink SSO account", page="/dashboard/sso")
 async def unlink(call: Call) -> StreamResponse:
     """Unlink the identity and revoke all sessions, since any of them may have used it."""
     require_provider(call)

@@ -16,7 +16,7 @@ from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import KeyUse, Membership, Owner, Token
-from hexhub.sites.web.common import api_key_forms, form_errors, pages
+from hexhub.sites.web.common import api_key_forms, form_errors, forms, pages
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 routes = Routes(form_pipeline)
 
+FIELDS = f"name, api=API, admin, hub, mcp=MCP, repositor*, docs:*, {api_key_forms.FIELDS}"
 CUSTOM = "custom"
 """The form's alternative to a preset. A submission without a preset is also custom."""
 PACKAGES_LISTED_MAX = 30
@@ -94,6 +95,7 @@ def _owned_packages(view: View, actor: Actor) -> list[str]:
 
 
 @routes.post("/dashboard/keys", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Create API key", fields=FIELDS, accepts_round_trip=True)
 async def create(call: Call) -> StreamResponse:
     """Create a key; only this page shows its secret."""
     hub, days = call.hub, LIFETIMES.get(form_text(call, "days"))
@@ -149,6 +151,7 @@ def _permissions(call: Call) -> list[dict[str, str | None]]:
 
 
 @routes.post("/dashboard/keys/revoke", allow=SIGNED_IN)
+@forms.Form("Revoke API key", "API key revoked.", "name=API key", page="/dashboard/keys")
 async def revoke(call: Call) -> StreamResponse:
     """Revoke an API key by name."""
     await call.hub.store.transact(
@@ -162,6 +165,7 @@ async def revoke(call: Call) -> StreamResponse:
 
 
 @routes.post("/dashboard/keys/revoke-all", allow=SIGNED_IN)
+@forms.Form("Revoke all API keys", "API keys revoked.", page="/dashboard/keys")
 async def revoke_all(call: Call) -> StreamResponse:
     """Revoke every key."""
     await call.hub.store.transact(
@@ -171,6 +175,7 @@ async def revoke_all(call: Call) -> StreamResponse:
 
 
 @routes.post("/dashboard/keys/tokens/{token}/revoke", allow=SIGNED_IN)
+@forms.Form("Revoke access token", "Access token revoked.", page="/dashboard/keys")
 async def revoke_token(call: Call) -> StreamResponse:
     """Revoke an access token that was issued in exchange for an API key."""
     await call.hub.store.transact(

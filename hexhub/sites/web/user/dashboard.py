@@ -13,7 +13,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient, SessionUse, User
-from hexhub.sites.web.common import audit_log, browser_sessions, edit_forms, pages
+from hexhub.sites.web.common import audit_log, browser_sessions, edit_forms, forms, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -25,6 +25,9 @@ from hexhub.sites.web.common.form_pipelines import (
 from hexhub.sites.web.sign_in.login import has_password
 
 routes = Routes(form_pipeline)
+
+PASSWORD_CHANGED = "Password changed. All other sessions were revoked."
+PASSWORDS = {"current": "Current password", "password": "New password"}
 
 
 @routes.get("/dashboard", allow=SIGNED_IN)
@@ -52,6 +55,7 @@ def _profile_fields(user: User) -> edit_forms.Fields:
 
 
 @routes.post("/dashboard/profile", allow=SIGNED_IN)
+@forms.Form("Save profile", "Profile saved.", "full_name, handle:*", page="/dashboard")
 async def save_profile(call: Call) -> StreamResponse:
     """Change full name and handles."""
     edit_forms.merge(call, _profile_fields(require_session(call)[0]))
@@ -82,6 +86,7 @@ async def password(call: Call) -> StreamResponse:
 
 
 @routes.post("/dashboard/password", allow=SIGNED_IN)
+@forms.Form("Change password", PASSWORD_CHANGED, secrets=PASSWORDS)
 async def change_password(call: Call) -> StreamResponse:
     """Verify the current password, set the new one and revoke all other sessions."""
     hub, new = call.hub, form_secret(call, "password")
@@ -131,6 +136,7 @@ def _client_name(client: OauthClient | None) -> str | None:
 
 
 @routes.post("/dashboard/sessions/{session}/revoke", allow=SIGNED_IN)
+@forms.Form("Revoke session", "Session revoked.", page="/dashboard/sessions")
 async def revoke_session(call: Call) -> StreamResponse:
     """Revoke a session and all of its tokens."""
     user, own = require_session(call)
@@ -144,6 +150,7 @@ async def revoke_session(call: Call) -> StreamResponse:
 
 
 @routes.post("/dashboard/sessions/revoke", allow=SIGNED_IN)
+@forms.Form("Revoke other sessions", "Other sessions revoked.", page="/dashboard/sessions")
 async def revoke_others(call: Call) -> StreamResponse:
     """Revoke every session except the current one."""
     user, own = require_session(call)
@@ -186,6 +193,7 @@ def _delete_form(call: Call, errors: Errors, status: int = 200) -> Response:
 
 
 @routes.post("/dashboard/delete", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Delete account", fields="username", secrets={"password": "Password"})
 async def delete(call: Call) -> StreamResponse:
     """Delete the account after checking the entered username and password, if it has one."""
     user = require_session(call)[0]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from urllib.parse import urlencode
 
 from aiohttp.web import Response, StreamResponse
@@ -11,7 +12,7 @@ from hexhub.errors import Errors, Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.shared.accounts import account_emails
-from hexhub.sites.web.common import pages
+from hexhub.sites.web.common import forms, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -21,6 +22,7 @@ from hexhub.sites.web.common.form_pipelines import (
 )
 
 routes = Routes(form_pipeline)
+form = partial(forms.Form, fields="email", page="/dashboard/emails")
 
 
 @routes.get("/dashboard/emails", allow=SIGNED_IN)
@@ -42,6 +44,7 @@ def _page(call: Call, errors: Errors, status: int = 200) -> Response:
 
 
 @routes.post("/dashboard/emails", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Add email address", "{email} added.", "email")
 async def add(call: Call) -> StreamResponse:
     """Add an email address, and send a verification link if verification is required."""
     hub, user = call.hub, require_session(call)[0]
@@ -66,6 +69,11 @@ async def add(call: Call) -> StreamResponse:
 
 
 @routes.post("/dashboard/emails/{action}", allow=RECENTLY_AUTHENTICATED)
+@form("Make address primary", "{email} is now your primary address.", when="action=primary")
+@form("Make address public", "{email} is now your public address.", when="action=public")
+@form("Hide email address", "Your profile shows no email address.", when="action=hide")
+@form("Remove email address", "{email} removed.", when="action=remove")
+@form("Verify email address", "{email} verified.")
 async def change(call: Call) -> StreamResponse:
     """Make an address primary or public, hide the public one, resend its link, or remove it."""
     store, username = call.hub.store, require_session(call)[0].username

@@ -13,7 +13,7 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import User
-from hexhub.sites.web.common import edit_forms, pages
+from hexhub.sites.web.common import edit_forms, forms, pages
 from hexhub.sites.web.common.form_pipelines import SIGNED_IN, form_pipeline, require_session
 
 routes = Routes(form_pipeline)
@@ -52,6 +52,7 @@ def _fields(user: User) -> edit_forms.Fields:
 
 
 @routes.post("/dashboard/notifications", allow=SIGNED_IN)
+@forms.Form("Save notifications", "Notifications saved.", "mail:*")
 async def save(call: Call) -> StreamResponse:
     """Save the notification preferences."""
     edit_forms.merge(call, _fields(require_session(call)[0]))

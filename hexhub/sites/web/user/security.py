@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import secrets
-from functools import partial
 
 import segno
 from aiohttp.web import Response, StreamResponse
@@ -18,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import TwoFactor
-from hexhub.sites.web.common import enrollment, pages
+from hexhub.sites.web.common import enrollment, forms, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,
@@ -32,10 +31,12 @@ def _status_page(call: Call) -> str:
     return enrollment.step_url(enrollment.PAGE, enrollment.return_path(call))
 
 
-routes = Routes(partial(form_pipeline, page_of=_status_page))
+routes = Routes(form_pipeline)
 
 SECRET_SIZE = 20
 """Bytes, as RFC 4226 §4 recommends for SHA-1."""
+CODE = {"code": "Authentication code"}
+DISABLED = "Two-factor authentication is disabled."
 WRONG = "Invalid code. Check your device's clock and try the next code."
 
 
@@ -55,6 +56,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post("/dashboard/security/begin", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Set up authenticator app", page=_status_page, accepts_round_trip=True)
 async def begin(call: Call) -> StreamResponse:
     """Generate a TOTP secret, which stays inactive until the user confirms a code."""
     user = require_session(call)[0]
@@ -70,6 +72,7 @@ async def begin(call: Call) -> StreamResponse:
 
 
 @routes.get("/dashboard/security/setup", allow=RECENTLY_AUTHENTICATED)
+@forms.Form(accepts_round_trip=True)
 async def setup(call: Call) -> StreamResponse:
     """Show the pending secret as a QR code and as text."""
     factor = _pending(call)
@@ -105,6 +108,7 @@ def _issuer(hub: Hub) -> str:
 
 
 @routes.post("/dashboard/security/confirm", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Enable 2FA", secrets=CODE, page=_status_page, accepts_round_trip=True)
 async def confirm(call: Call) -> StreamResponse:
     """Verify the code, enable two-factor authentication and show the recovery codes once."""
     factor = _pending(call)
@@ -139,6 +143,7 @@ def _new_codes() -> list[str]:
 
 
 @routes.post("/dashboard/security/recovery", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Regenerate recovery codes", page=_status_page)
 async def rotate(call: Call) -> StreamResponse:
     """Create new recovery codes; the old ones become invalid."""
     codes = _new_codes()
@@ -155,6 +160,7 @@ async def rotate(call: Call) -> StreamResponse:
 
 
 @routes.post("/dashboard/security/off", allow=RECENTLY_AUTHENTICATED)
+@forms.Form("Disable 2FA", DISABLED, secrets=CODE, page=_status_page)
 async def turn_off(call: Call) -> StreamResponse:
     """Verify a code or a recovery code, and disable two-factor authentication."""
     user = require_session(call)[0]
