@@ -152,9 +152,12 @@ async def change_mirror(site: Site) -> None:
     await site.form(f"/admin/cached-packages/{MIRRORED}/forget", {"version": "1.4.0"})
     await wait_for_rows(0)
     await fetch()
-    for action in ("refresh", "evict"):
-        await site.form(f"/admin/cached-packages/{action}", {"all": "on"})
-        await site.finish_jobs()
+    await site.form("/admin/cached-packages/refresh", {"all": "on"})
+    await site.finish_jobs()
+    evict = "/admin/cached-packages/evict"
+    question = await site.form(evict, {"all": "on"}, status=422, writes=False)
+    await site.form(evict, question.form(evict).fields)
+    await site.finish_jobs()
     await wait_for_rows(0)
     removal = {"name": MIRRORED, "version": "1.3.0", "at": at}
     await site.operator("POST", "/mirror/removed", removal, writes=False)

@@ -126,5 +126,6 @@ def _page_routes() -> Iterator[Route]:
     for page in PAGES:
         yield from page.routes.under("")
     yield from admin.routes()
+    yield from login.sign_out_routes.under("")
     yield from passwords.reset_routes.under("")
     yield from notifications.link_routes.under("")

@@ -1,4 +1,4 @@
-"""Double clicks, reloads and errors on three nodes, with 200 ms of latency."""
+"""Double clicks, reloads, second tabs and errors on three nodes, with 200 ms of latency."""
 
 import itertools
 import re
@@ -129,6 +129,94 @@ def test_an_error_is_focused_and_in_view(chromium, nodes, balancer, has_scripts)
         expect(page.locator("[name=quota][aria-invalid]")).to_be_focused()
         expect(page.locator("[name=quota]")).to_be_in_viewport()
         expect(page.locator("[name=paused]")).to_be_checked()
+
+
+def open_tab(page, path):
+    tab = page.context.new_page()
+    tab.goto(path)
+    return tab
+
+
+def sign_out(page):
+    page.click("header summary")
+    page.click("text=Sign out")
+    expect(page.locator("header")).to_contain_text("Sign in")
+
+
+def confirm(page, text):
+    page.get_by_role("button", name=text).first.click()
+    with page.expect_navigation():
+        page.click("[popover]:popover-open button.danger")
+
+
+def test_an_older_tab_signs_out_and_loses_no_input(chromium, nodes, balancer):
+    with administrator(chromium, nodes, balancer, "uma") as page:
+        page.goto("/orgs")
+        page.fill("main [name=name]", "team_uma")
+        oldest, other = open_tab(page, "/dashboard"), open_tab(page, "/dashboard")
+        sign_out(other)
+        sign_in(other, "uma")
+
+        page.click("main form[action='/orgs'] button")
+        page.click(".interrupted button")
+        expect(page.locator(".flash")).to_contain_text("Organization created.")
+
+        sign_out(oldest)
+        for _ in nodes:
+            other.goto("/dashboard")
+            expect(other).to_have_url(re.compile("/login"))
+        sign_out(page)
+
+
+def test_an_older_tab_neither_revokes_a_newer_key_nor_shows_a_revoked_one(
+    chromium, nodes, balancer
+):
+    def create_key(tab):
+        tab.fill("main .key-form [name=name]", "laptop")
+        tab.select_option("[name=preset]", "custom")
+        tab.check("[name=api][value=read]")
+        tab.click("button:text-is('Create API key')")
+        return tab.inner_text(".banner pre").strip()
+
+    def works(secret):
+        return [node.request("GET", "/api/users/me", key=secret).status == 200 for node in nodes]
+
+    with administrator(chromium, nodes, balancer, "kim") as page:
+        page.goto("/dashboard/keys")
+        old = create_key(page)
+        older, other = open_tab(page, "/dashboard/keys"), open_tab(page, "/dashboard/keys")
+        confirm(other, "Revoke laptop")
+        new = create_key(other)
+
+        confirm(older, "Revoke laptop")
+        expect(older.locator("main")).to_contain_text("Nothing was changed")
+        assert (works(old), works(new)) == ([False] * 3, [True] * 3)
+        page.reload()
+        expect(page.locator("main")).to_contain_text("is no longer shown")
+        assert old not in page.content()
+
+
+def test_a_reload_does_not_show_replaced_recovery_codes(chromium, nodes, balancer):
+    with administrator(chromium, nodes, balancer, "rio") as page:
+        page.goto("/dashboard/security")
+        page.click("text=Set up authenticator app")
+        secret = page.locator("main code").first.inner_text().replace(" ", "")
+        page.fill("[name=code]", pyotp.TOTP(secret).now())
+        page.click("main form button")
+        expect(page.locator("main")).to_contain_text(re.compile(RECOVERY_CODE))
+        older, other = open_tab(page, "/dashboard/security"), open_tab(page, "/dashboard/security")
+        expect(other.locator("[popover]")).to_contain_text("10 unused recovery codes")
+        confirm(other, "Regenerate recovery codes")
+        codes = re.findall(RECOVERY_CODE, other.inner_text("main"))
+
+        page.reload()
+        expect(page.locator("main")).to_contain_text("is no longer shown")
+        assert not re.search(RECOVERY_CODE, page.inner_text("main"))
+        confirm(older, "Regenerate recovery codes")
+        expect(older.locator("main")).to_contain_text("Nothing was changed")
+        for _ in nodes:
+            other.reload()
+            assert (len(codes), re.findall(RECOVERY_CODE, other.inner_text("main"))) == (10, codes)
 
 
 def test_the_overview_is_not_green_without_its_node(chromium, nodes):

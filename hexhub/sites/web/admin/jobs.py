@@ -119,4 +119,4 @@ def _progress(job: Job) -> str:
         return size(job.done) + of
     if job.total is None:
         return pluralize(job.done, job.unit) if job.unit else f"{job.done:,}"
-    return f"{job.done:,} of {pluralize(job.total, job.unit or 'step')}"
+    return f"{job.done:,} of {pluralize(max(job.total, job.done), job.unit or 'step')}"

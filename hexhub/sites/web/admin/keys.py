@@ -10,10 +10,9 @@ from aiohttp.web import StreamResponse
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
-from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Key, KeyUse
+from hexhub.schema import Key, KeyUse, User
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -61,18 +60,29 @@ async def list_keys(call: Call) -> StreamResponse:
     """List the active keys that match the filter, sorted by owner."""
     wanted, show = pipeline.search_text(call), str(call.query.get("show", ""))
     show = show if show in dict(FILTERS) else ""
-    store, now = call.hub.store, call.now
+    store, now, owner = call.hub.store, call.now, pipeline.search_text(call, "owner")
     found = []
     async for some in table_scans.rows(store, Key, pause_s=0):
         with store.view() as view:
             keys_now = (effective_credentials.key(view, key) for key in some)
             live = (key for key in keys_now if not key.revoked(now))
             rows = [Row(key, view.get(KeyUse, key.lookup)) for key in live]
-        found += [row for row in rows if _matches(row, wanted, show, now)]
+        found += [
+            row for row in rows if owner in ("", row.owner) and _matches(row, wanted, show, now)
+        ]
     found.sort(key=lambda row: (row.key.owner, row.key.name))
     part, pager = pipeline.paged(call, found)
+    with store.view() as view:
+        owners = (view.get(User, row.owner) for row in part if row.kind == "user")
+        suspended = {user.username for user in owners if user and user.disabled}
     return pipeline.page(
-        "keys.html", found=part, pager_of=pager, wanted=wanted, show=show, shows=FILTERS
+        "keys.html",
+        suspended=suspended,
+        found=part,
+        pager_of=pager,
+        wanted=wanted,
+        show=show,
+        shows=FILTERS,
     )
 
 
@@ -95,12 +105,9 @@ def _used_at(row: Row) -> datetime:
 @pipeline.form("Revoke API key", "API key revoked.", "name=API key, owner, back=")
 async def revoke(call: Call) -> StreamResponse:
     """Revoke a key on all nodes and notify its owner."""
-    try:
-        await call.hub.store.transact(
-            keys.revoke, call.origin, form_text(call, "owner"), form_text(call, "name"), call.now
-        )
-    except NotFound:
-        raise NotFound("This API key has expired or was already revoked.") from None
+    await call.hub.store.transact(
+        keys.revoke, call.origin, form_text(call, "owner"), form_text(call, "name"), call.now
+    )
     return pages.redirect(return_path(call))
 
 

@@ -12,6 +12,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.derived import time_slices
 from hexhub.domain.core import audit
+from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.packages.version import Version
@@ -25,12 +26,14 @@ from hexhub.mirror.mirror import Mirror
 from hexhub.schema import AllowedName, CachedFile, Package
 from hexhub.services.jobs.jobs import Progress, Work
 from hexhub.sites.web.admin import jobs, pipeline
-from hexhub.sites.web.common import lockouts, pages
+from hexhub.sites.web.common import lockouts, pages, targets
+from hexhub.sites.web.common.form_pipelines import form_text
 
 routes = Routes(pipeline.administration)
 
-SELECTION = "package:*, all=All matching packages, q=Search"
+SELECTION = "package:*, all=All matching packages, q=Search, names=Packages"
 EVICTION_BATCH_SIZE = 200
+NAMES_SHOWN = 20
 REGISTRY = ""
 """The placeholder package name for registry indexes and installers."""
 
@@ -201,8 +204,22 @@ async def evict(call: Call) -> StreamResponse:
     """Evict the selected packages. A connected hub fetches them again on request."""
     mirror, names = require_mirror(call), await _selected_names(call)
     if names:
-        _confirm_eviction(call, mirror, pluralize(len(names), "package"))
-    work = eviction_job(call.hub, mirror, names)
+        cached = await totals_by_package(call.hub)
+        if not (names := [name for name in names if name in cached]):
+            raise targets.Outdated(is_deleted=True)
+    count = pluralize(len(names), "package")
+    if "names" not in call.body and (len(names) > 1 or (names and "all" in call.body)):
+        # The confirmed form has the names, so it spares the packages that are cached meanwhile.
+        others = (each for each in call.body.items() if each[0] not in ("all", "q"))
+        fields = {name: value for name, value in others if not name.startswith("package:")}
+        call.body = fields | {"names": " ".join(names)}
+        question = f"This removes {count} from the cache: {abbreviate(names, NAMES_SHOWN)}."
+        raise lockouts.ConfirmationRequired(
+            question, _describe_return(mirror), button=f"Remove {count}"
+        )
+    if names:
+        _confirm_eviction(call, mirror, count)
+    work = eviction_job(call.hub, mirror, names, call.origin)
     return await _start_job(call, "mirror.evict", names, work)
 
 
@@ -214,7 +231,9 @@ def _find_obstacle(mirror: Mirror) -> str | None:
 
 def _confirm_eviction(call: Call, mirror: Mirror, what: str) -> None:
     if obstacle := _find_obstacle(mirror):
-        lockouts.confirm_text(call, f"This removes {what} from the cache. {obstacle}")
+        lockouts.confirm_text(
+            call, f"This removes {what} from the cache. {obstacle}", button="Remove from cache"
+        )
 
 
 def _describe_return(mirror: Mirror) -> str:
@@ -235,6 +254,8 @@ async def refresh(call: Call) -> StreamResponse:
 
 async def _selected_names(call: Call) -> list[str]:
     """Return the selected package names, or all that match the search."""
+    if "names" in call.body:
+        return form_text(call, "names").split()
     if "all" in call.body:
         wanted = str(call.body.get("q", "")).strip().lower()
         return sorted(name for name in await totals_by_package(call.hub) if name and wanted in name)
@@ -262,8 +283,8 @@ async def _start_job(call: Call, kind: str, names: list[str], work: Work) -> Str
     return jobs.redirect_to_job(id)
 
 
-def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
-    """Return a job that evicts these packages from the cache."""
+def eviction_job(hub: Hub, mirror: Mirror, names: list[str], origin: audit.Origin) -> Work:
+    """Return a job that evicts these packages, and names each one in the audit log."""
 
     async def work(progress: Progress) -> str:
         files = size = 0
@@ -271,6 +292,9 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
             batch = names[start : start + EVICTION_BATCH_SIZE]
             found = await time_slices.gather(map(mirror.cached.of_package, batch))
             rows = [row for each in found for row in each]
+            if len(names) > 1:  # the job's own record names only the first
+                params = {"about": pluralize(len(batch), "package"), "packages": batch}
+                await hub.store.transact(audit.record, origin, "mirror.evict", params, hub.now())
             await mirror.eviction.evict_in_batches(rows)
             await mirror.prefetched.unmark(
                 [path for name in batch for path in await mirror.prefetched.paths(name)]
@@ -297,6 +321,8 @@ def refresh_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
                 continue
             changed += new
             progress.step(note=f"{name}: changed upstream" if new else "")
+        if progress.job.failed == len(names):
+            raise HubError("No package could be refreshed. The cached copies were retained.")
         checked = pluralize(len(names) - progress.job.failed, "package")
         return f"{checked} checked; {changed or 'none'} changed upstream."
 
@@ -330,6 +356,8 @@ async def evict_version(call: Call) -> StreamResponse:
     )
     paths = {f"tarballs/{name}-{version}.tar", f"docs/{name}-{version}.tar.gz"}
     rows = [row for row in mirror.cached.of_package(name) if row.path in paths]
+    if not rows:
+        raise targets.Outdated(is_deleted=True)
     if not all(row.removed_at for row in rows):
         _confirm_eviction(call, mirror, f"{name} {version}")
     mirror.eviction.evict(rows)

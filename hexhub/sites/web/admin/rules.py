@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
+from msgspec.structs import replace
 
 from cluster import Transaction
 from hexhub.actions.rules import rule_effects, rule_verdicts
@@ -17,6 +18,7 @@ from hexhub.formats.configuration.rule_names import (
     DESPITE_ADVISORY,
     DESPITE_COOLDOWN,
     DESPITE_DENY,
+    NAMED,
 )
 from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
@@ -122,7 +124,9 @@ async def add_rule(call: Call) -> StreamResponse:
         rule: Rule = release_rules.build_rule(
             kind,
             form_text(call, "pattern") or "*",
-            form_text(call, "requirement") or None,
+            (form_text(call, "requirement") or None)
+            if kind in NAMED
+            else None,  # else it is hidden
             value or None,
             call.now,
             _chosen(form_text(call, "repository")),
@@ -135,6 +139,8 @@ async def add_rule(call: Call) -> StreamResponse:
         )
     if rule.kind == "deny" and not rule.pattern.strip("*") and "sure" not in call.body:
         return _rules(call, status=422, blocks=await _in_use(call, rule.repository))
+
+    rule = _in_stored_spelling(call, rule)
 
     def create(tx: Transaction) -> None:
         if tx.get(Rule, rule.repository, rule.id) is not None:
@@ -151,6 +157,15 @@ async def add_rule(call: Call) -> StreamResponse:
     extent = "" if is_complete else "at least "
     effect = f" It {verb} {extent}{abbreviate(match.matched)}." if match.matched else ""
     return pages.redirect("/admin/rules", message=f"Rule added.{effect}")
+
+
+def _in_stored_spelling(call: Call, rule: Rule) -> Rule:
+    """`1.0.0` and `== 1.0.0` are the same requirement, so they must not create two rules."""
+    typed = rule.requirement or ""
+    other = typed.removeprefix("==").strip() if typed.startswith("==") else f"== {typed}"
+    with call.hub.store.view() as view:
+        stored = view.get(Rule, rule.repository, rule.id.removesuffix(typed) + other)
+    return replace(rule, id=stored.id, requirement=stored.requirement) if stored else rule
 
 
 async def _in_use(call: Call, repository: str) -> str:

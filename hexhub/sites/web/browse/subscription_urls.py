@@ -52,7 +52,7 @@ def needs_session(call: Call, repository: str) -> bool:
 
 
 @routes.post(PATH, allow=RECENTLY_AUTHENTICATED)
-@forms.Form("Create URL", "", "kind", page=lambda c: package_paths.package_path(*c.path.values()))
+@forms.Form("Create URL", fields="kind", page=forms.package_page)
 async def create(call: Call) -> StreamResponse:
     """Create a feed or badge URL with a key, and display it once."""
     hub, kind = call.hub, form_text(call, "kind")

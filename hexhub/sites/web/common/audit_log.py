@@ -12,7 +12,8 @@ from urllib.parse import urlencode
 import msgspec
 
 from hexhub.domain.core import audit, events
-from hexhub.errors import BadRequest
+from hexhub.errors import BadRequest, Malformed
+from hexhub.formats.packages.version import Requirement, Version
 from hexhub.formats.text.spreadsheet import csv_line
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
@@ -66,16 +67,28 @@ class Filter:
             return False
         # The target omits the public repository, which `hexpm/NAME` needs.
         identity = record.credential or "", record.key_name or "", audit_values.package(record)
-        # A rule's record names the repository apart from its packages.
-        repository, _, name = self.q.partition("/")
-        if (
-            record.params.get("repository") == repository
-            and name in str(record.params.get("rule", "")).split()
-        ):
+        if self._names_rule(record) or self.q in audit_values.evicted_packages(record):
             return True
         return not self.q or any(
             self.q in each.lower() for each in (*_cells(record)[1:], *identity)
         )
+
+    def _names_rule(self, record: AuditRecord) -> bool:
+        """Match `[REPOSITORY/]NAME [VERSION]` with the package and requirement of a rule."""
+        if not (rule := record.params.get("rule")):
+            return False
+        package, _, version = self.q.partition(" ")
+        repository, _, name = package.rpartition("/")
+        words = str(rule).lower().split()
+        if name not in words or repository not in ("", record.params.get("repository")):
+            return False
+        requirement = " ".join(str(rule).split()[words.index(name) + 1 :])
+        try:
+            return not version or Requirement.parse(requirement or ">= 0.0.0-0").matches(
+                Version.parse(version)
+            )
+        except Malformed:
+            return False
 
     def may_miss(self, record: AuditRecord) -> bool:
         """Whether a search for a credential could omit a record that predates identities."""

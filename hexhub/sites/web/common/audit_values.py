@@ -8,12 +8,13 @@ import msgspec
 
 from hexhub.domain.auth.oauth_clients import CLI, LOCAL_MCP, SEEDED, SETUP
 from hexhub.domain.core import events, provenance
+from hexhub.formats.configuration import rule_names
 from hexhub.formats.text.times import describe_duration
 from hexhub.schema import PUBLIC, AuditRecord, Provenance
 from hexhub.sites.web.common.formatting import format_limit
 
 TARGET_FIELDS = (
-    "package", "project", "policy", "name", "username", "pattern", "address", "email",
+    "package", "project", "policy", "name", "username", "rule", "pattern", "address", "email",
     "network", "group", "user", "organization", "repository", "about",
 )  # fmt: skip
 """The first of these fields in a record names its target."""
@@ -30,7 +31,9 @@ LABELS = {
 
 
 def actor(record: AuditRecord) -> str:
-    """The username, `org:NAME` or `operator`."""
+    """The username, `org:NAME` or `operator`. A user of that name is `user:operator`."""
+    if record.by == "user:operator":
+        return record.by
     return record.user if record.by == "nobody" and record.user else record.by.removeprefix("user:")
 
 
@@ -42,6 +45,8 @@ def target(record: AuditRecord) -> str:
     """The subject of the change, such as `acme/core 2.1.0`."""
     names = events.template_values(record.params)
     field = _target_field(names)
+    if field == "rule":
+        return _shorten(rule_names.display_name(names[field]))
     is_package = field == "package"
     return _shorten(
         package(record).removeprefix(f"{PUBLIC}/") if is_package else names.get(field, "")
@@ -57,6 +62,12 @@ def package(record: AuditRecord) -> str:
     return f"{name} {names.get('version', '')}".strip()
 
 
+def evicted_packages(record: AuditRecord) -> list[str]:
+    """Every package of a bulk eviction, of which the details show only the first."""
+    names = record.params.get("packages", ()) if record.action == "mirror.evict" else ()
+    return [name.lower() for name in names]
+
+
 def details(record: AuditRecord) -> str:
     """The remaining params with labels and units, such as `storage: 10 GiB; packages: 50`."""
     params = dict(record.params)
@@ -66,7 +77,10 @@ def details(record: AuditRecord) -> str:
         "package"
     ):
         params.pop("repository", None)
-    if str(params.get("rule")).startswith("cooldown") and str(params.get("value")).isdecimal():
+    if (
+        str(record.params.get("rule")).startswith("cooldown")
+        and str(params.get("value")).isdecimal()
+    ):
         params["minimum_age"] = describe_duration(int(params.pop("value")))
     if (client := params.get("client_id")) and params.get("client") == client:
         del params["client_id"]

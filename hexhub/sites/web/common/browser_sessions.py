@@ -146,20 +146,31 @@ def form_session_expired(call: Call) -> bool:
     """
     if call.session is not None or not call.route.allow.credentials:
         return False
-    given, secret = call.body.get("csrf"), _secret(call, session_cookie(call.hub))
-    if secret is not None and isinstance(given, str):
-        wanted = call.hub.secret_hash(f"form {secret}")
-        if hmac.compare_digest(given.encode("utf-8", "replace"), wanted.encode()):
-            return True
+    return has_token_of(call, session_cookie(call.hub)) or is_same_origin(call)
+
+
+def has_token_of(call: Call, cookie: str) -> bool:
+    """Whether the form's CSRF token belongs to this cookie of the browser."""
+    secret = _secret(call, cookie)
+    return secret is not None and matches(call, "csrf", call.hub.secret_hash(f"form {secret}"))
+
+
+def is_same_origin(call: Call) -> bool:
+    """Browsers send this header only over HTTPS, and to localhost."""
     return call.request.headers.get("Sec-Fetch-Site") == "same-origin"
+
+
+def matches(call: Call, field: str, wanted: str) -> bool:
+    """Compare a form's field in constant time. An empty value never matches."""
+    given = call.body.get(field)
+    if not wanted or not isinstance(given, str):
+        return False
+    return hmac.compare_digest(given.encode("utf-8", "replace"), wanted.encode())
 
 
 def check_csrf(call: Call) -> None:
     """Raise Forbidden unless the CSRF token is valid for this browser."""
-    given, wanted = call.body.get("csrf"), csrf_token(call)
-    if not wanted or not isinstance(given, str):
-        raise Forbidden(CSRF_FAILED)
-    if not hmac.compare_digest(given.encode("utf-8", "replace"), wanted.encode()):
+    if not matches(call, "csrf", csrf_token(call)):
         raise Forbidden(CSRF_FAILED)
 
 

@@ -26,6 +26,7 @@ from hexhub.sites.web.common import (
     pages,
     repeated_forms,
     return_paths,
+    targets,
 )
 
 SIGNED_IN = Access("who is signed in", credentials=True)
@@ -53,26 +54,36 @@ def _is_confirmed(call: Call) -> bool:
 async def form_pipeline(call: Call, handler: Handler) -> StreamResponse:
     """Check the CSRF token and require sign-in or reauthentication, then run the handler."""
     sent = call.request.method not in ("GET", "HEAD")
-    form_page = browser_sessions.local_path(return_paths.origin_page(call))
+
+    def form_page() -> str:
+        return browser_sessions.local_path(return_paths.origin_page(call))
 
     async def checked(call: Call) -> StreamResponse:
         allow = call.route.allow
         if sent:
             if browser_sessions.form_session_expired(call):
-                return _interrupt(call, "/login", form_page)
+                return _interrupt(call, "/login", form_page())
+            if interrupted_forms.is_from_earlier_session(call):
+                return _offer_again(call, form_page())
             browser_sessions.check_csrf(call)
         else:
             browser_sessions.ensure_visitor_cookie(call)
         if allow.credentials and call.session is None:
-            return _interrupt(call, "/login", form_page)
+            return _interrupt(call, "/login", form_page())
         if allow is RECENTLY_AUTHENTICATED and not _is_confirmed(call):
-            return _interrupt(call, "/login/confirm", form_page)
+            return _interrupt(call, "/login/confirm", form_page())
+        fields = forms.safe_fields(call)  # an edit form's handler replaces them
         try:
-            response = await handler(call)
+            response = await targets.run(call, handler)
         except ReauthenticationRequired:
-            return _interrupt(call, "/login/confirm", form_page)
+            return _interrupt(call, "/login/confirm", form_page())
         except lockouts.ConfirmationRequired as warning:
-            return lockouts.confirmation_page(call, warning, form_page)
+            response = lockouts.confirmation_page(call, warning, form_page())
+        except targets.Outdated as problem:
+            page = forms.page_of(call) if problem.is_deleted else form_page()
+            response = pages.redirect(page, message=f"\n{problem}")
+        if sent:
+            interrupted_forms.forget(call, response, fields)
         if sent and allow.credentials:
             flash.attach_default(call, response)
         if sent and response.status == 303:
@@ -80,7 +91,7 @@ async def form_pipeline(call: Call, handler: Handler) -> StreamResponse:
         return response
 
     async def once(call: Call) -> StreamResponse:
-        return await repeated_forms.run_once(call, checked, form_page)
+        return await repeated_forms.run_once(call, checked, form_page())
 
     with change_notices.collecting(asyncio.current_task):
         return await pages.web(call, once if sent else checked)
@@ -89,6 +100,16 @@ async def form_pipeline(call: Call, handler: Handler) -> StreamResponse:
 async def link_pipeline(call: Call, handler: Handler) -> StreamResponse:
     """Run the handler of a one-time link once. The link's secret replaces the CSRF token."""
     return await pages.web(call, lambda call: repeated_forms.run_once(call, handler, "/login"))
+
+
+def _offer_again(call: Call, page: str) -> StreamResponse:
+    """Retain a form that was opened before the browser's current sign-in, without applying it."""
+    if not call.route.allow.credentials or call.raw_path.startswith("/login/"):
+        note = f"\n{flash.NOTE}You have signed in as {call.actor.name} in another tab."
+        return pages.redirect(return_paths.requested(call), message=note)
+    response = pages.redirect(page)
+    interrupted_forms.save(call, response)
+    return response
 
 
 def _interrupt(call: Call, page: str, back: str) -> StreamResponse:

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from urllib.parse import quote
 
+from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
+from hexhub.sites.shared.urls import package_paths
 
 PIPELINE_FIELDS = "once=, account=, origin_page=, return=, shown=, target=, act=, confirm_*="
 """The hidden fields that any form may have."""
@@ -66,15 +67,18 @@ def safe_fields(call: Call) -> dict[str, str]:
     return {name: value for name, value in texts if form.label(name) is not None}
 
 
+class _Values(dict[str, str]):
+    def __missing__(self, name: str) -> str:
+        return ""
+
+
 def values_for(
     call: Call | None, action: str, stored: Mapping[str, str | None] | None = None
 ) -> dict[str, str]:
     """Return the values submitted to `action` (`*` for any), or else `stored`. Others are empty."""
     if call is not None and call.request.method == "POST" and action in (call.raw_path, "*"):
         stored = safe_fields(call)
-    return defaultdict(
-        str, {name: text for name, text in (stored or {}).items() if text is not None}
-    )
+    return _Values({name: text for name, text in (stored or {}).items() if text is not None})
 
 
 def entered_secrets(call: Call) -> dict[str, str]:
@@ -87,6 +91,14 @@ def page_of(call: Call) -> str:
     if callable(page := of(call).page):
         return page(call)
     return _PLACEHOLDER.sub(lambda found: quote(call.path[found[1]], ""), page) or call.raw_path
+
+
+def package_page(call: Call, query: str = "") -> str:
+    """Return the page of a form's package, or the list if the caller sees no such package."""
+    key = call.path["repository"], call.path["name"]
+    with call.hub.store.view() as view:
+        is_visible = packages.get(view, call.viewer, *key) is not None
+    return package_paths.package_path(*key) + query if is_visible else "/packages"
 
 
 def fill(call: Call, text: str) -> str:

@@ -1,12 +1,13 @@
 """Retains a form while its user signs in, confirms the password or enrolls in 2FA.
 
-The next page offers it again, only to the same account, and nothing is saved until the user selects
-its button. The values travel in an encrypted cookie, without the undeclared fields.
+Every page offers it again, only to the same account, until the user saves or discards it.
+The values travel in an encrypted cookie, without the undeclared fields.
 """
 
 from __future__ import annotations
 
 import base64
+import hashlib
 import secrets
 import zlib
 
@@ -38,11 +39,32 @@ class Interrupted(msgspec.Struct, array_like=True):
     secrets: dict[str, str]
     labels: dict[str, str] = {}
 
+    @property
+    def id(self) -> str:
+        """Names the form in the link that discards it. Its `once` field makes that unguessable."""
+        return hashlib.sha256(msgspec.json.encode(self)).hexdigest()[:16]
+
 
 def account_tag(call: Call) -> str:
     """Identify the signed-in account in a form, which may outlive its session."""
     user = call.actor.user
     return call.hub.secret_hash(f"account {user.username} {user.created_at}")[:24] if user else ""
+
+
+def is_from_earlier_session(call: Call) -> bool:
+    """Whether one of this hub's pages sent the form, but the browser has signed in since.
+
+    Another site can read neither the account's tag nor a token of the visitor cookie.
+    """
+    current = browser_sessions.csrf_token(call)
+    if call.session is None or browser_sessions.matches(call, "csrf", current):
+        return False
+    if len(str(call.body.get("csrf"))) != len(current):
+        return False
+    if browser_sessions.matches(call, "account", account_tag(call)):
+        return True
+    was_anonymous = browser_sessions.has_token_of(call, browser_sessions.visitor_cookie(call.hub))
+    return was_anonymous and not call.route.allow.credentials
 
 
 def save(call: Call, response: StreamResponse) -> None:
@@ -62,9 +84,24 @@ def save(call: Call, response: StreamResponse) -> None:
         secret_labels,
         {name: declared.label(name) or "" for name in fields},
     )
-    saved = [*(each for each in _read(call) if each != form), form]
+    _write(call, response, [*(each for each in _read(call) if each != form), form])
+
+
+def forget(call: Call, response: StreamResponse, fields: dict[str, str]) -> None:
+    """Withdraw the offer of the form that this request has submitted with these fields."""
+    saved, url = _read(call), call.request.raw_path
+    others = [each for each in saved if (each.url, each.fields) != (url, fields)]
+    if others != saved:
+        _write(call, response, others)
+
+
+def _write(call: Call, response: StreamResponse, saved: list[Interrupted]) -> None:
+    """If the cookie is too large, the earlier forms lose their values first."""
+    if not saved:
+        discard(call, response)
+        return
     notices = [replace(each, fields=None, url="", labels={}) for each in saved[-10:]]
-    for candidate in (saved, [*notices[:-1], form], notices):
+    for candidate in (saved, [*notices[:-1], saved[-1]], notices):
         text = msgspec.json.encode(candidate)
         nonce = secrets.token_bytes(sealed.NONCE_SIZE)
         wrapped = sealed.wrap(call.hub.keys.sealing_key, COOKIE, zlib.compress(text), nonce)
@@ -83,13 +120,16 @@ def to_offer(call: Call | None) -> list[Interrupted]:
     """Return the forms that this page must offer again."""
     if call is None or not _is_due(call):
         return []
-    return [each for each in _read(call) if each.account == account_tag(call)]
+    own = (each for each in _read(call) if each.account == account_tag(call))
+    return [each for each in own if each.id != call.query.get("discard")]
 
 
-def clear_if_offered(call: Call | None, response: StreamResponse) -> None:
-    """Delete the cookie once a page has offered its forms, or another account has signed in."""
+def prune(call: Call | None, response: StreamResponse) -> None:
+    """Retain only the forms that this page offered with their values."""
     if call is not None and _is_due(call):
-        discard(call, response)
+        remaining = [each for each in to_offer(call) if each.fields is not None]
+        if not remaining or remaining != _read(call):
+            _write(call, response, remaining)
 
 
 def discard(call: Call, response: StreamResponse) -> None:

@@ -24,10 +24,12 @@ T = TypeVar("T")
 class ConfirmationRequired(Exception):
     """Interrupts a form handler before it writes. The arguments are the warning's paragraphs."""
 
-    def __init__(self, *paragraphs: str, field: str = FIELD, existing: str = "") -> None:
+    def __init__(
+        self, *paragraphs: str, field: str = FIELD, existing: str = "", button: str = "Save anyway"
+    ) -> None:
         """The confirmed form has `field`. `existing` is the URL of an item that it would replace."""
         super().__init__(*paragraphs)
-        self.field, self.existing = field, existing
+        self.field, self.existing, self.button = field, existing, button
 
 
 def confirmation_page(call: Call, warning: ConfirmationRequired, back: str) -> Response:
@@ -39,6 +41,7 @@ def confirmation_page(call: Call, warning: ConfirmationRequired, back: str) -> R
         fields=forms.safe_fields(call) | {warning.field: "yes"},
         secrets=forms.entered_secrets(call),
         existing=warning.existing,
+        button="Replace existing item" if warning.existing else warning.button,
         back=back,
     )
 
@@ -48,10 +51,10 @@ def confirm(call: Call, notices: Sequence[ChangeNotice]) -> None:
     confirm_text(call, *(part for each in notices for part in (each.text, each.next_step) if part))
 
 
-def confirm_text(call: Call, *paragraphs: str) -> None:
+def confirm_text(call: Call, *paragraphs: str, button: str = "Save anyway") -> None:
     """Like `confirm`, for a warning that only a form shows."""
     if paragraphs and call.body.get(FIELD) != "yes":
-        raise ConfirmationRequired(*paragraphs)
+        raise ConfirmationRequired(*paragraphs, button=button)
 
 
 class _Rollback(Exception):

@@ -42,6 +42,7 @@ from hexhub.sites.web.common import (
     return_paths,
     setup_snippets,
     static_files,
+    targets,
     user_links,
 )
 from hexhub.sites.web.common.template_whitespace import CollapseWhitespace
@@ -113,8 +114,10 @@ def templates() -> Environment:
     environment.globals.update(
         asset=static_files.url_for,
         form_identity=_form_identity,
+        target=lambda *rows, **values: targets.encode(_CALL.get(), *rows, **values),
         typed=lambda *args: forms.values_for(_CALL.get(), *args),
         owner_removal_problem=owners.removal_problem,
+        secret_visibility="Only this page shows this, and you can reload it for up to an hour.",
         snippet=setup_snippets.snippet,
         version=__version__,
         with_return=return_paths.with_return,
@@ -210,7 +213,7 @@ def _html_response(text: str, nonce: str, status: int, forms_to: str = "") -> Re
     response = Response(
         status=status, body=body, headers=headers | {"Content-Type": "text/html; charset=utf-8"}
     )
-    interrupted_forms.clear_if_offered(call, response)
+    interrupted_forms.prune(call, response)
     if flash.read(call):
         response.del_cookie(flash.COOKIE, path="/")
     return response
@@ -311,7 +314,8 @@ async def _handle(call: Call, handler: Handler) -> StreamResponse:
         if call.route.allow in (READER, FOLLOWER) and not keyed and _must_sign_in(call):
             return redirect(f"/login?return={quote(call.request.raw_path)}")
         if enrollment.blocks(call):
-            browser_sessions.check_csrf(call)  # or another site could prefill the form
+            if not interrupted_forms.is_from_earlier_session(call):
+                browser_sessions.check_csrf(call)  # or another site could prefill the form
             response = redirect(enrollment.start_url(return_paths.origin_page(call)))
             interrupted_forms.save(call, response)
             return response

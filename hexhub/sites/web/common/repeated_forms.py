@@ -15,19 +15,23 @@ from functools import partial
 
 from aiohttp.web import Response, StreamResponse
 
+from cluster import Record
 from hexhub.domain.accounts import sessions
-from hexhub.domain.auth.form_submissions import CURRENT, Submission
+from hexhub.domain.auth.form_submissions import CURRENT, SECRET_FIELDS, Submission
 from hexhub.errors import HubError
 from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.schema import Membership, SpentToken, User
-from hexhub.sites.web.common import browser_sessions, flash, forms, pages, return_paths
+from hexhub.sites.web.common import browser_sessions, flash, forms, pages, return_paths, targets
 
 RESULTS_MAX = 500
 FORWARDED = "X-HexHub-Repeat"
 FORWARD_WAIT = timedelta(seconds=15)
 ALREADY_SUBMITTED = "This form was already submitted, and was not applied again."
+DEAD_SECRET = (
+    "The secret that it showed has been replaced, revoked or used, and is no longer shown."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +40,8 @@ class _Result:
     expires_at: datetime
     roles: frozenset[str]
     """The response is not sent again once its user has lost one of these."""
+    secret_rows: tuple[Record, ...]
+    """Nor is it once one of these no longer has the secret that it may show."""
 
 
 _results: dict[tuple[str, str, str | None], asyncio.Future[_Result | None]] = {}
@@ -47,22 +53,26 @@ async def run_once(call: Call, handler: Handler, page: str) -> StreamResponse:
         return await handler(call)
     id, node = _identify(call), call.hub.node.settings.name
     key = node, id, call.visitor  # after a sign-out, the next user cannot reload a secret
+    message = ALREADY_SUBMITTED
     while (first := _results.get(key)) is not None:
         result = await asyncio.shield(first)
         if result is not None and call.now < result.expires_at and result.roles <= _roles(call):
-            return _copy(result.response)
+            if all(_is_valid(call, row) for row in result.secret_rows):
+                return _copy(result.response)
+            message = f"{ALREADY_SUBMITTED} {DEAD_SECRET}"
         if _results.get(key) is first:
             del _results[key]
     if spent := _find(call, id):
-        return await _respond_to_repeat(call, spent, page)
+        return await _respond_to_repeat(call, spent, page, message)
     future = _results[key] = asyncio.get_running_loop().create_future()
     token = SpentToken(id=id, node=node, expires_at=call.now + sessions.LIFETIME)
-    submission, result = Submission(token, partial(_runs_in, asyncio.current_task())), None
+    is_own_task = partial(_runs_in, asyncio.current_task())
+    submission, result = Submission(token, is_own_task, partial(targets.guard, call)), None
     reset = CURRENT.set(submission)
     try:
         response = await _run(call, handler)
         if not submission.is_pending:
-            result = _retain(call, response)
+            result = _retain(call, response, submission.secret_rows)
         # A response that another member relays is already the first one.
         elif isinstance(response, Response) and (spent := _find(call, id)):
             return await _respond_to_repeat(call, spent, page)
@@ -126,14 +136,23 @@ def _find(call: Call, id: str) -> SpentToken | None:
         return view.get(SpentToken, id)
 
 
-def _retain(call: Call, response: StreamResponse) -> _Result | None:
+def _retain(call: Call, response: StreamResponse, written: list[Record]) -> _Result | None:
     """A session cookie is sent only once. A redirect cannot be reloaded, so it expires soon."""
     cookie = browser_sessions.session_cookie(call.hub)
     if not isinstance(response, Response) or cookie in response.cookies:
         return None
     is_redirect = response.status == 303
     lifetime = timedelta(seconds=flash.MAX_AGE_S) if is_redirect else sessions.CONFIRMED_FOR
-    return _Result(_copy(response), call.now + lifetime, _roles(call))
+    secret_rows = () if is_redirect else tuple(written)
+    return _Result(_copy(response), call.now + lifetime, _roles(call), secret_rows)
+
+
+def _is_valid(call: Call, row: Record) -> bool:
+    """Whether the secret that a form wrote is still stored, and not revoked."""
+    table = type(row)
+    with call.hub.store.view() as view:
+        current = targets.read(view, table, targets.key_of(call, row), call.now)
+    return bool(getattr(current, SECRET_FIELDS[table], None) == getattr(row, SECRET_FIELDS[table]))
 
 
 def _copy(response: Response) -> Response:
@@ -142,7 +161,9 @@ def _copy(response: Response) -> Response:
     return copy
 
 
-async def _respond_to_repeat(call: Call, spent: SpentToken, page: str) -> StreamResponse:
+async def _respond_to_repeat(
+    call: Call, spent: SpentToken, page: str, message: str = ALREADY_SUBMITTED
+) -> StreamResponse:
     if spent.node != call.hub.node.settings.name and FORWARDED not in call.request.headers:
         with suppress(HubError, TimeoutError):
             async with asyncio.timeout(FORWARD_WAIT.total_seconds()):
@@ -150,4 +171,4 @@ async def _respond_to_repeat(call: Call, spent: SpentToken, page: str) -> Stream
     if call.session is None or not call.route.allow.credentials:
         page = return_paths.HOME if call.session else "/login"
     browser_sessions.ensure_visitor_cookie(call)
-    return pages.redirect(page, message=f"\n{flash.NOTE}{ALREADY_SUBMITTED}")
+    return pages.redirect(page, message=f"\n{flash.NOTE}{message}")

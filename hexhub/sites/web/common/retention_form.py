@@ -35,6 +35,8 @@ def template_context(view: View, repository: str, package: str = "") -> dict[str
                 "keep_days": str(policy.keep_days) if policy and deletes else "90",
                 "only": policy.only if policy and deletes else "prerelease",
             },
+            "row": ("Retention", repository, package),
+            "parent": ("Package", repository, package) if package else ("Organization", repository),
             "is_package": bool(package),
             "can_inherit": inherits and policy is not None and bool(policy.package),
             "can_keep_all": deletes or (inherits and policy is None),

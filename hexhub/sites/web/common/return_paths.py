@@ -28,7 +28,7 @@ def origin_page(call: Call) -> str:
     """Return the URL of the page that shows a form, or from which it was submitted."""
     if call.route.method == "GET":
         return call.request.raw_path
-    return browser_sessions.local_path(call.body.get(ORIGIN_FIELD), forms.page_of(call))
+    return browser_sessions.local_path(call.body.get(ORIGIN_FIELD), "") or forms.page_of(call)
 
 
 def with_return(page: str, back: str) -> str:

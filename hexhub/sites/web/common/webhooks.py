@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from posixpath import dirname
 from urllib.parse import urlsplit
 
 from aiohttp.web import Response, StreamResponse
 
 from cluster import View
+from hexhub.actions.hub_config.webhook_cipher import WebhookCipher
 from hexhub.domain.webhooks import webhooks
-from hexhub.errors import Invalid, NotFound
+from hexhub.errors import Invalid, Malformed, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.runtime.outbound import http_client
 from hexhub.schema import Hook
 from hexhub.sites.shared.administration import webhooks as shared
-from hexhub.sites.web.common import form_errors, forms, pages
+from hexhub.sites.web.common import form_errors, forms, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 
 GROUPS = (
@@ -98,6 +100,7 @@ async def add(call: Call, organization: str, page: Page) -> StreamResponse:
     events = [kind for kind, _ in GROUPS + HUB_GROUPS if f"event:{kind}" in call.body]
     try:
         _check_destination(call, organization, form_text(call, "url"))
+        _require_new(call, organization, form_text(call, "url"))
         row, secret = await shared.add(
             call,
             call.origin,
@@ -110,6 +113,17 @@ async def add(call: Call, organization: str, page: Page) -> StreamResponse:
         errors = form_errors.field_messages(error.errors)
         return overview(call, organization, page, errors=errors, status=422)
     return overview(call, organization, page, created={"hook": row, "secret": secret})
+
+
+def _require_new(call: Call, organization: str, url: str) -> None:
+    """A second webhook for a URL would deliver its events twice."""
+    with call.hub.store.view() as view:
+        existing = webhooks.all_of(view, organization)
+    for hook in existing:
+        with suppress(Malformed):
+            if WebhookCipher(call.hub).open(hook.url) == url.encode():
+                question = f"A webhook already sends events to this URL, at {hook.address}."
+                lockouts.confirm_text(call, question, button="Add another webhook")
 
 
 def _check_destination(call: Call, organization: str, url: str) -> None:

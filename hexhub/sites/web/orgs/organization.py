@@ -16,11 +16,9 @@ from cluster import Transaction, View
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import (
     invitations,
-    memberships,
     organizations,
     pending_members,
     permissions,
-    users,
 )
 from hexhub.domain.auth import keys
 from hexhub.domain.rules import policies
@@ -156,10 +154,12 @@ async def _page(
         chosen = "packages"
     link = f"/orgs/{found.name}?show={chosen}"
     part: Sequence[Any]
+    members: dict[str, Membership] = {}
     if chosen == "members":
         rows, pager = page_of(call, head["counts"]["members"], link)
         listed = await table_scans.collect_rows(hub.store, Membership, found.name, limit=rows.stop)
-        part = [(row.username, row.role) for row in listed[rows]]
+        members = {row.username: row for row in listed[rows]}
+        part = [(name, row.role) for name, row in members.items()]
     else:
         part, pager = paginate(call, await _rows(call, found, chosen), link)
     with hub.store.view() as view:
@@ -186,6 +186,7 @@ async def _page(
         **head,
         tab=chosen,
         roles=ROLES,
+        members=members,
         by_groups=by_groups,
         only_admin=only_admin,
         expected=expected,
@@ -285,12 +286,6 @@ async def change_member(call: Call) -> StreamResponse:
     left: list[str] = []
     try:
         if role:
-            with call.hub.store.view() as view:
-                current = memberships.manual_role(
-                    view, found.name, users.find_public(view, who).username
-                )
-            edit_forms.merge(call, {"role": current or role})
-            role = form_text(call, "role")
             member = await lockouts.transact(
                 call, organizations.set_role, call.origin, found.name, who, role, call.now
             )

@@ -46,8 +46,8 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.post(PATH, allow=RECENTLY_AUTHENTICATED)
-@forms.Form("Reject release", "Release rejected.", "reason", when="act=reject")
-@forms.Form("Approve release", fields="checksum=, docs_checksum=")
+@forms.Form("Reject release", "Release rejected.", "reason", page="/staged", when="act=reject")
+@forms.Form("Approve release", fields="checksum=, docs_checksum=", page="/staged")
 async def decide(call: Call) -> StreamResponse:
     """Approve or reject the release, according to `act`."""
     path, store = call.path, call.hub.store

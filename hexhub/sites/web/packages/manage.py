@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Awaitable, Callable
 from functools import wraps
 
@@ -11,13 +12,14 @@ from cluster import Transaction
 from hexhub.domain.accounts import permissions, users
 from hexhub.domain.catalog import owners, publishing_rules
 from hexhub.domain.core import change_notices
+from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.publishing import releases
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid, NotFound
+from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
-from hexhub.schema import Organization, Owner
-from hexhub.sites.shared.urls import package_paths
+from hexhub.schema import Organization, Owner, Release
 from hexhub.sites.web.common import (
     edit_forms,
     form_errors,
@@ -26,6 +28,7 @@ from hexhub.sites.web.common import (
     pages,
     pending_approvals,
     retention_form,
+    targets,
     trusted_publishing_form,
 )
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
@@ -42,11 +45,13 @@ def _package_key(call: Call) -> tuple[str, str]:
     return call.path["repository"], call.path["name"]
 
 
-def _form(*declaration: str) -> Callable[[Callable[[Call], Awaitable[str | None]]], Handler]:
+def _form(
+    button: str, confirmation: str, fields: str
+) -> Callable[[Callable[[Call], Awaitable[str | None]]], Handler]:
     """Declare a form that redirects to the package with the handler's message, or shows errors."""
 
     def declare(change: Callable[[Call], Awaitable[str | None]]) -> Handler:
-        @forms.Form(*declaration, page=_to_package)
+        @forms.Form(button, confirmation, fields, page=_to_package)
         @wraps(change)
         async def answered(call: Call) -> StreamResponse:
             try:
@@ -62,23 +67,48 @@ def _form(*declaration: str) -> Callable[[Callable[[Call], Awaitable[str | None]
 
 def _to_package(call: Call) -> str:
     """Return the path of the manage tab, or of the package if the owner removed themselves."""
-    path = package_paths.package_path(*_package_key(call))
     left = call.route.pattern.endswith("/disown") and form_text(call, "who") == call.actor.name
-    return path if left else f"{path}?show=manage"
+    return forms.package_page(call, "" if left else "?show=manage")
 
 
 @routes.post(PATH + "/retire", allow=RECENTLY_AUTHENTICATED)
 @_form("Retire release", "Release retired.", "version, reason, message")
-async def retire(call: Call) -> None:
-    """Retire a release, or all that are not retired yet."""
+async def retire(call: Call) -> str | None:
+    """Retire a release, or after a confirmation all that are not retired yet."""
     why = releases.parse_retirement(form_text(call, "reason"), form_text(call, "message") or None)
     hub, key, version = call.hub, _package_key(call), form_text(call, "version")
     if version == "all":
+        count = await _confirm_retirement(call)
         await hub.jobs.operations.run(
             releases.retire_all, call.origin, *key, why, replace=False, now=call.now
         )
-    else:
-        await hub.store.transact(releases.retire, call.origin, *key, version, why, call.now)
+        return f"{count} retired."
+
+    def retire_listed(tx: Transaction) -> None:
+        before = tx.get(Release, *key, version)
+        releases.retire(tx, call.origin, *key, version, why, call.now)
+        if before and before.retirement:  # the form lists only the other releases
+            raise targets.Outdated
+
+    await hub.store.transact(retire_listed)
+    return None
+
+
+async def _confirm_retirement(call: Call) -> str:
+    """Return the number of confirmed releases. The question is repeated if they have changed."""
+    repository, name = _package_key(call)
+    with call.hub.store.view() as view:
+        permissions.require_owner(view, call.actor, repository, name, "maintainer")
+    listed = (await call.hub.releases.get(repository, name)).all
+    if not (versions := [each.version for each in listed if not each.retirement]):
+        raise targets.Outdated
+    count = pluralize(len(versions), "release")
+    field = f"confirm_{hashlib.sha256(' '.join(versions).encode()).hexdigest()[:16]}"
+    if field not in call.body:
+        question = f"This retires {count} of {name}: {abbreviate(versions)}."
+        advice = "A retirement is undone one release at a time."
+        raise lockouts.ConfirmationRequired(question, advice, field=field, button=f"Retire {count}")
+    return count
 
 
 @routes.post(PATH + "/unretire", allow=RECENTLY_AUTHENTICATED)
@@ -164,9 +194,16 @@ async def secret_scan_exemptions(call: Call) -> None:
 
 
 @routes.post(PATH + "/retention", allow=RECENTLY_AUTHENTICATED)
-@forms.Form("Inherit policy", "The organization's retention policy applies.", when="act=inherit")
-@forms.Form("Keep all releases", "All releases are retained.", when="act=keep_all")
-@forms.Form(*retention_form.SAVE, when="act=save")
+@forms.Form(
+    "Inherit policy",
+    "The organization's retention policy applies.",
+    page=_to_package,
+    when="act=inherit",
+)
+@forms.Form(
+    "Keep all releases", "All releases are retained.", page=_to_package, when="act=keep_all"
+)
+@forms.Form(*retention_form.SAVE, page=_to_package, when="act=save")
 @forms.Form("Preview retention policy", fields=retention_form.FIELDS, page=_to_package)
 async def update_retention(call: Call) -> StreamResponse:
     """Save, preview or remove the package's retention policy."""

@@ -11,7 +11,8 @@ from hexhub.actions.catalog import package_advisories
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages, release_meta, snippets
-from hexhub.errors import NotFound
+from hexhub.domain.core.typed_names import abbreviate
+from hexhub.errors import NotFound, Unreachable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, PackageMeta, Release
@@ -131,7 +132,17 @@ async def render_page(
     values["pending"] = await pending_approvals.visible(call, repository, name)
     values |= {"tab": tab, "by_version": version is not None, "folder": folder}
     values |= {"error_message": error_message, "errors": errors or {}}
-    values |= await TABS[tab](call, found, release, values)
+    try:
+        values |= await TABS[tab](call, found, release, values)
+    except Unreachable:
+        # The cached versions reveal what the hub's users depend on.
+        mirror = None if found.ours or call.actor.anonymous else call.hub.mirror
+        if not (cached := list(mirror.cached.servable_tarballs(name)) if mirror else []):
+            raise
+        problem = f"{name} {release.version} is not cached, and the upstream is unavailable."
+        return pages.error(
+            503, f"{problem} Cached versions: {abbreviate(cached, VERSIONS_IN_MENU)}."
+        )
     values["is_stored"] = found.ours or upstream_packages.is_cached(call, release)
     return pages.page("packages/package.html", **values | dict(more or {}))
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from contextlib import suppress
 from datetime import datetime, timedelta
 
 import msgspec
@@ -29,6 +31,8 @@ from hexhub.sites.web.common.form_pipelines import (
 from hexhub.sites.web.common.return_paths import HOME
 
 routes = Routes(form_pipeline)
+sign_out_routes = Routes(pages.web)
+"""A sign-out also works from a page of an earlier session, whose CSRF token is outdated."""
 
 NEW_FOR = timedelta(days=7)
 """How long a new user lands on the setup page, or the only administrator on the overview."""
@@ -36,6 +40,8 @@ SECOND_FACTOR_TIMEOUT = timedelta(minutes=10)
 """The time allowed for entering the second factor after the first."""
 INVALID_CREDENTIALS = "Invalid username or password"
 WRONG_CODE = "Invalid code. Codes change every 30 seconds."
+EXPIRED = "This sign-in attempt has expired. Sign in again."
+WRONG_RECOVERY_CODE = "This recovery code is invalid or has been used. Enter another one."
 USED_CODE = "This code has already been used. Wait for the next one."
 
 
@@ -148,7 +154,10 @@ async def second_factor(call: Call) -> StreamResponse:
     hub, ticket, typed = call.hub, form_secret(call, "ticket"), form_text(call, "code")
     ticket_hash = hub.secret_hash(ticket)
     with hub.store.view() as view:
-        link = users.find_link(view, ticket_hash, "two_factor", call.now)
+        try:
+            link = users.find_link(view, ticket_hash, "two_factor", call.now)
+        except NotFound:
+            return _form(call, EXPIRED, 403)
     try:
         error_message = await _verify_code(call, link.username, typed)
     except TooManyRequests as error:
@@ -185,9 +194,9 @@ async def _verify_code(call: Call, username: str, typed: str) -> str | None:
         unused = await transact(
             two_factor.use_recovery_code, call.origin, username, code_hash, call.now
         )
-        return None if unused else WRONG_CODE
+        return None if unused else WRONG_RECOVERY_CODE
     if (step := otp.verify_code(call, factor, typed)) is None:
-        return WRONG_CODE
+        return WRONG_RECOVERY_CODE if re.search("[A-Za-z]", typed) else WRONG_CODE
     return None if await transact(two_factor.use_time_step, username, step) else USED_CODE
 
 
@@ -209,11 +218,11 @@ async def start_session(
     def begin(tx: Transaction) -> None:
         link = tx.get(Link, ticket_hash) if ticket_hash else None
         if ticket_hash and link is None:
-            raise NotFound("This sign-in attempt has expired. Sign in again.")
+            raise NotFound(EXPIRED)
         if link is not None:
             tx.delete(link)
         if users.find(tx, username).disabled:
-            raise NotFound("This sign-in attempt has expired. Sign in again.")
+            raise NotFound(EXPIRED)
         if call.session is not None:
             sessions.terminate(tx, call.session)
         sessions.create(tx, call.origin, session, call.now)
@@ -345,15 +354,29 @@ async def confirm_by_link(call: Call) -> StreamResponse:
     return pages.redirect(return_paths.requested(call))
 
 
-@routes.post("/logout", allow=ANYONE)
+def _is_from_own_page(call: Call) -> bool:
+    """Over plain HTTP, browsers do not report the origin.
+
+    There, only a sibling host can send the cookie with a form, and it could also overwrite it.
+    """
+    if "Sec-Fetch-Site" in call.request.headers:
+        return browser_sessions.is_same_origin(call)
+    return bool(form_text(call, "account"))
+
+
+@sign_out_routes.post("/logout", allow=ANYONE)
 @forms.Form(page="/")
 async def sign_out(call: Call) -> StreamResponse:
     """Revoke the current browser session."""
+    if not _is_from_own_page(call):
+        browser_sessions.check_csrf(call)
     if call.session is not None:
-        await call.hub.store.transact(
-            sessions.revoke, call.origin, call.session.owner, call.session.id, call.now
-        )
+        with suppress(NotFound):  # a double click
+            await call.hub.store.transact(
+                sessions.revoke, call.origin, call.session.owner, call.session.id, call.now
+            )
     response = pages.redirect("/")
-    browser_sessions.clear_session_cookie(call, response)
+    if browser_sessions.session_cookie(call.hub) in call.request.cookies:  # not from another site
+        browser_sessions.clear_session_cookie(call, response)
     interrupted_forms.discard(call, response)
     return response

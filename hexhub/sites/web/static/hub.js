@@ -14,9 +14,10 @@ document.addEventListener("keydown", (event) => {
 });
 
 // A redirect to the sign-in page retains the link's anchor, which the server never receives.
-if (location.pathname === "/login" && location.hash) {
+// The sign-in links of other pages lack it too.
+if (location.hash) {
   const withAnchor = (path) => (path.includes("#") ? path : path + location.hash);
-  for (const input of document.querySelectorAll("main input[name=return]")) {
+  for (const input of document.querySelectorAll('main form[action^="/login"] input[name=return]')) {
     input.value = withAnchor(input.value);
   }
   for (const link of document.querySelectorAll('a[href^="/"][href*="?return="]')) {

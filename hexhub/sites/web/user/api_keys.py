@@ -36,6 +36,7 @@ routes = Routes(form_pipeline)
 FIELDS = f"name, api=API, admin, hub, mcp=MCP, repositor*, docs:*, {api_key_forms.FIELDS}"
 CUSTOM = "custom"
 """The form's alternative to a preset. A submission without a preset is also custom."""
+ORGANIZATIONS_LINKED_MAX = 10
 PACKAGES_LISTED_MAX = 30
 """The number of owned packages that get a checkbox. Others are entered by name."""
 
@@ -75,6 +76,9 @@ async def _page(
         pager_of=pager,
         exchanged=exchanged,
         repositories=[row.organization for row in memberships],
+        administered=[row.organization for row in memberships if row.role == "admin"][
+            :ORGANIZATIONS_LINKED_MAX
+        ],
         lifetimes=LIFETIMES,
         presets=[*api_key_forms.preset_options(presets), (CUSTOM, "Custom permissions")],
         packages=packages,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 import secrets
 
 import segno
@@ -25,6 +26,7 @@ from hexhub.sites.web.common.form_pipelines import (
     form_text,
     require_session,
 )
+from hexhub.sites.web.sign_in.login import WRONG_RECOVERY_CODE
 
 
 def _status_page(call: Call) -> str:
@@ -175,7 +177,7 @@ async def turn_off(call: Call) -> StreamResponse:
             status=422,
             factor=factor,
             required=call.hub.require_two_factor,
-            error_message=WRONG,
+            error_message=WRONG_RECOVERY_CODE if re.search("[A-Za-z]", code) else WRONG,
         )
     await call.hub.store.transact(two_factor.disable, call.origin, user.username, call.now)
     return pages.redirect(_status_page(call))

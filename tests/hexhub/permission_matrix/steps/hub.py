@@ -138,8 +138,8 @@ async def change_mirror(probe):
     }.items():
         await probe.post(f"{ADMIN}/mirror/{action}", body)
     await probe.post("/admin/cached-packages/plug/forget", {"version": "1.0.0"})
-    for action in ("refresh", "evict"):
-        await probe.post(f"/admin/cached-packages/{action}", {"all": "on"})
+    for action, fields in {"refresh": {"all": "on"}, "evict": {"names": "plug"}}.items():
+        await probe.post(f"/admin/cached-packages/{action}", fields)
         await finish_jobs(probe)
     await probe.post("/admin/upstream", {"wait": "60000"})
     await probe.post("/admin/upstream/test")

@@ -103,7 +103,7 @@ async def test_backup_forms_run_on_the_member_with_the_archive(
     download = "/admin/backups/download"
     assert (await there.submit(page, download)).answer.body == archive
     assert (await there.submit(page, download, "csrf")).status == 403
-    assert (await there.submit(page, download, node="unknown")).status == 404
+    assert (await there.submit(page, download, node="unknown")).location == "/admin/backups"
     assert (await Browser(there.hub).submit(page, download)).status == 403
     sent = await there.submit(page, "/admin/backups/verify")
     job = (await there.get(sent.location)).text

@@ -119,9 +119,11 @@ async def test_a_background_job_evicts_selected_packages(job_site: AdminSite) ->
         .form("/admin/cached-packages/refresh")
         .fields["csrf"]
     )
-    sent = await job_site.root.post(
+    question = await job_site.root.post(
         "/admin/cached-packages/evict", {"csrf": token, "package:elm": "on", "package:oak": "on"}
     )
+    assert "This removes 2 packages from the cache: elm, oak." in question.text
+    sent = await job_site.root.submit(question, "/admin/cached-packages/evict")
     page = await job_site.wait_for_job(Page(sent.location, sent.answer))
     assert "2 of 2 packages" in page.text
     assert not {path for path in job_site.kept() if "elm" in path or "oak" in path}
@@ -271,7 +273,7 @@ async def test_a_backup_is_created_listed_verified_and_downloaded(job_site: Admi
     assert job_site.audited("backup.download")
     for name in ("../data/secret", "hexhub-20200101T000000Z.tar.gz"):
         refused = await job_site.root.send("/admin/backups", "/admin/backups/download", file=name)
-        assert refused.status == 404
+        assert "Nothing was changed" in (await job_site.root.get(refused.location)).text
     whole = path.read_bytes()
     path.write_bytes(whole[: len(whole) // 2])
     cut = await job_site.wait_for_job(

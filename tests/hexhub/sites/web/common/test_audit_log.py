@@ -78,8 +78,8 @@ async def test_export_requires_access(hub, browser):
     [
         (
             {"rule": "cooldown *", "value": "604800"},
-            "acme",
-            "rule: cooldown *; minimum age: 7 days",
+            "cooldown *",
+            "repository: acme; minimum age: 7 days",
         ),
         ({"bytes": 10 << 30, "packages": None}, "acme", "storage: 10 GiB"),
         ({"package": "core", "approvals": 0}, "acme/core", "approvals: 0"),

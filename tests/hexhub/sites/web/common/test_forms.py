@@ -42,6 +42,7 @@ async def test_a_form_sent_after_the_session_ended_comes_back_filled(
     signed = await browser.submit(login, "/login", username="mara", password=PASSWORD)
     back = await browser.open(signed.location)
     assert back.form("/orgs").fields["name"] == "north"
+    await browser.submit(await browser.get("/orgs"), "/orgs")
     assert (await browser.get("/orgs")).form("/orgs").fields["name"] == ""
 
 
@@ -108,4 +109,5 @@ async def test_a_sibling_host_cannot_prefill_a_form(tmp_path: Path) -> None:
         for cookie, prefilled in (("hexhub-typed", ""), ("__Host-hexhub-typed", "north")):
             browser.cookies[cookie] = saved
             assert (await browser.get("/orgs")).form("/orgs").fields["name"] == prefilled
+        await browser.send("/orgs", "/orgs")
         assert "__Host-hexhub-typed" not in browser.cookies

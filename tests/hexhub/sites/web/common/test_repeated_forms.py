@@ -50,7 +50,10 @@ async def enroll(hub):
 
 
 async def password_link(root, name):
-    page = await root.send("/admin/users", f"/admin/users/{name}/link")
+    return find_link(await root.send("/admin/users", f"/admin/users/{name}/link"))
+
+
+def find_link(page):
     return re.search(r"/password/new\?[^<\s]*", page.text)[0].replace("&amp;", "&")
 
 
@@ -90,7 +93,7 @@ async def test_a_secret_cannot_be_reloaded_after_a_sign_out(hub):
     page, cookies = await browser.get("/dashboard/keys"), dict(browser.cookies)
     assert (await browser.submit(page, "/dashboard/keys", name="ci", api="read")).status == 200
     await browser.submit(page, "/logout")
-    assert (await browser.submit(page, "/logout")).location == "/login"
+    assert (await browser.submit(page, "/logout")).location == "/"
     browser.cookies = cookies
     again = await browser.submit(page, "/dashboard/keys", name="ci", api="read")
     assert again.location == "/login"
@@ -142,14 +145,29 @@ async def test_recovery_codes_replace_a_lost_phone(hub):
     assert rows(hub, TwoFactor) == []
 
 
+async def test_the_code_prompt_explains_a_wrong_recovery_code_and_its_own_expiry(hub):
+    await hub.user("mara", password=PASSWORD)
+    await enroll(hub)
+    browser = Browser(hub)
+    prompt = await browser.sign_in("mara", PASSWORD)
+    wrong = await browser.submit(prompt, "/login/code", code="zzzz-zzzz-zzzz")
+    assert "recovery code is invalid or has been used" in wrong.text
+    hub.clock.advance(601)
+    late = await browser.submit(prompt, "/login/code", code=CODES[0])
+    assert ("has expired" in late.text, "password" in late.form("/login").fields) == (True, True)
+
+
 async def test_only_an_administrator_cancels_a_password_link(hub):
     root = await signed_in(hub, admin=True)
     await hub.user("tomas")
     link = await password_link(root, "tomas")
     await Browser(hub).send("/password/reset", "/password/reset", username="tomas")
     assert (await Browser(hub).get(link)).status == 200
+    older = await root.get("/admin/users")
     await hub.hub.store.transact(suspension.suspend, OPERATOR, "tomas", hub.hub.now())
-    assert "is suspended" in (await Browser(hub).get(await password_link(root, "tomas"))).text
+    page = await root.submit(older, "/admin/users/tomas/link", "target")
+    assert "is suspended" in (await Browser(hub).get(find_link(page))).text
+    assert "/admin/users/tomas/link" not in (await root.get("/admin/users")).text
 
 
 @pytest.mark.parametrize("loss", ["admin", "role", "membership"])

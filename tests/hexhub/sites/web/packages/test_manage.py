@@ -53,7 +53,8 @@ async def test_an_owner_retires_the_whole_package(hub: TestHub, owner: Browser) 
     assert release(hub).retirement is None
 
     await owner.send(PAGE, f"{BASE}/retire", version="1.0.0", reason="security", message="Leaks")
-    assert (await owner.send(PAGE, f"{BASE}/retire", **form)).status == 303
+    question = await owner.send(PAGE, f"{BASE}/retire", **form)
+    assert (await owner.submit(question, f"{BASE}/retire")).status == 303
 
     with hub.hub.store.view() as view:
         reasons = [each.retirement.reason for each in view.scan(Release, "hexpm", "pine")]

@@ -291,9 +291,10 @@ async def test_a_two_factor_ticket_works_once_and_expires_in_ten_minutes(
         "ticket": used.form("/login/code").fields["ticket"],
         "code": code(hub, secret),
     }
-    assert (await other.post("/login/code", fields)).status == 404
+    assert (await other.post("/login/code", fields)).status == 403
     hub.clock.ahead = timedelta(minutes=10, seconds=1)
-    assert (await other.submit(late, "/login/code", code=code(hub, secret))).status == 404
+    assert (await other.submit(late, "/login/code", code=code(hub, secret))).status == 403
+    assert "hexhub" not in other.cookies
 
 
 async def test_two_factor_guesses_are_rate_limited(

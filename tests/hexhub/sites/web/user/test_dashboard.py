@@ -356,7 +356,7 @@ async def test_sessions_are_listed_and_ended_one_by_one(
     page = await browser.get("/dashboard/sessions")
     assert "Hex CLI on laptop" in page.text
     actions = [form.action for form in page.forms() if form.action.endswith("/revoke")]
-    assert len(actions) == 4
+    assert len(actions) == 3  # the current session has a sign-out form
     with hub.hub.store.view() as view:
         (client,) = [row for row in view.scan(Session) if row.kind == "oauth"]
     await browser.submit(page, f"/dashboard/sessions/{client.id}/revoke")
@@ -476,7 +476,8 @@ async def test_tokens_of_keys_are_listed_and_ended_one_by_one(
     assert actions[1] not in (await browser.get("/dashboard/keys")).text
     newest = (await mara.get("/api/users/me/audit-logs")).value[0]
     assert (newest["action"], newest["params"]["key"]) == ("token.revoke", "test-2")
-    assert (await browser.submit(page, actions[1], once="new")).status == 404, "only once"
+    again = await browser.submit(page, actions[1], once="new")
+    assert "Nothing was changed" in (await browser.get(again.location)).text
 
     hub.clock.ahead += timedelta(minutes=31)
     assert "Access tokens" not in (await browser.get("/dashboard/keys")).text
