@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from typing import NamedTuple
 
 from hexhub.actions.catalog import visible_releases
 from hexhub.derived import time_slices
@@ -11,51 +11,85 @@ from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Malformed
 from hexhub.formats.packages.version import is_stable, sort_key
-from hexhub.formats.repository import resolution
 from hexhub.hub import Hub
 from hexhub.mirror.mirror import Mirror
 
+Locked = tuple[str, str, str]
+"""Repository, package and version."""
+
+
+class Latest(NamedTuple):
+    """`version` is None if no release qualifies, or the package is unknown or hidden."""
+
+    version: str | None = None
+    is_newer: bool = False
+    are_all_retired: bool = False
+
+
+class _Candidates(NamedTuple):
+    """The versions that are neither retired nor blocked."""
+
+    versions: list[str]
+    are_all_retired: bool = False
+
 
 async def find(
-    hub: Hub, viewer: Viewer, in_scope: Callable[[str], bool], names: Iterable[tuple[str, str]]
-) -> dict[tuple[str, str], str | None]:
-    """Return each package's newest stable release that is neither retired nor blocked.
+    hub: Hub, viewer: Viewer, in_scope: Callable[[str], bool], locked: Iterable[Locked]
+) -> dict[Locked, Latest]:
+    """Return the newest release for each locked one that is neither retired nor blocked.
 
-    It is None if there is none, or if the package is unknown or hidden from the viewer.
+    As in `mix hex.outdated`, pre-releases count only for a locked pre-release.
     """
-    found: dict[tuple[str, str], str | None] = dict.fromkeys(names)
-    async for repository, name in time_slices.iterate(found):
-        vendor, source = hub.upstreams.get(repository), hub.source_of(repository, name)
-        if not in_scope(vendor.row.organization if vendor else repository):
-            continue
-        if (mirror := hub.upstreams.mirror(repository)) and (
-            vendor or source is PackageSource.UPSTREAM
-        ):
-            found[repository, name] = await _of_mirrored(mirror, name)
-        elif source is PackageSource.HOSTED:
-            found[repository, name] = await _of_hosted(hub, viewer, repository, name)
+    packages: dict[tuple[str, str], _Candidates] = {}
+    found: dict[Locked, Latest] = {}
+    async for each in time_slices.iterate(dict.fromkeys(locked)):
+        if (name := each[:2]) not in packages:
+            packages[name] = await _list_candidates(hub, viewer, in_scope, *name)
+        found[each] = _select(packages[name], each[2])
     return found
 
 
-async def _of_mirrored(mirror: Mirror, name: str) -> str | None:
+async def _list_candidates(
+    hub: Hub, viewer: Viewer, in_scope: Callable[[str], bool], repository: str, name: str
+) -> _Candidates:
+    vendor, source = hub.upstreams.get(repository), hub.source_of(repository, name)
+    if not in_scope(vendor.row.organization if vendor else repository):
+        return _Candidates([])
+    if (mirror := hub.upstreams.mirror(repository)) and (
+        vendor or source is PackageSource.UPSTREAM
+    ):
+        return await _of_mirrored(mirror, name)
+    if source is not PackageSource.HOSTED:
+        return _Candidates([])
+    listed = (await visible_releases.hosted_releases(hub, viewer, repository, name)).all
+    active = [each.version for each in listed if not each.retirement]
+    blocked = await hub.registry.filtered.blocked(repository, name) if listed else {}
+    return _Candidates(
+        [each for each in active if each not in blocked], bool(listed and not active)
+    )
+
+
+async def _of_mirrored(mirror: Mirror, name: str) -> _Candidates:
     known = await mirror.releases.cached_package(name)
     verdicts = await mirror.verdicts.of_package(known, download=False)
-    usable = (e for e in known.releases.values() if not (e.retired or verdicts.blocks(e.version)))
-    best = next(resolution.candidates(usable), None)
-    return best.version if best and is_stable(best.version) else None
+    active = [each.version for each in known.releases.values() if not each.retired]
+    allowed = [each for each in active if not verdicts.blocks(each)] if verdicts.blocked else active
+    return _Candidates(allowed, bool(known.releases and not active))
 
 
-async def _of_hosted(hub: Hub, viewer: Viewer, repository: str, name: str) -> str | None:
-    listed = await visible_releases.hosted_releases(hub, viewer, repository, name)
-    usable = (
-        each.version for each in listed.all if is_stable(each.version) and not each.retirement
-    )
-    blocked = await hub.registry.filtered.blocked(repository, name) if listed.all else {}
-    return next((version for version in usable if version not in blocked), None)
+def _select(candidates: _Candidates, locked: str) -> Latest:
+    """An invalid locked version is neither a pre-release nor outdated."""
+    is_valid = _is_valid(locked)
+    accepts_prerelease = is_valid and not is_stable(locked)
+    newest_first = sorted(filter(_is_valid, candidates.versions), key=sort_key, reverse=True)
+    best = next((each for each in newest_first if accepts_prerelease or is_stable(each)), None)
+    is_newer = is_valid and best is not None and sort_key(locked) < sort_key(best)
+    return Latest(best, is_newer, candidates.are_all_retired)
 
 
-def is_behind(version: str, latest: str | None) -> bool:
-    """Whether a locked version precedes the latest one. An unknown or invalid one does not."""
-    with suppress(Malformed):
-        return latest is not None and sort_key(version) < sort_key(latest)
-    return False
+def _is_valid(version: str) -> bool:
+    try:
+        sort_key(version)
+    except Malformed:
+        return False
+    return True

@@ -222,6 +222,8 @@ def remedy(each: CheckedRelease, threshold: str | None = None) -> str:
 
 def describe(one: Finding) -> str:
     """A finding in one line."""
+    if one.kind == "retired" and not one.text.startswith("retired"):
+        return f"retired: {one.text}"
     return f"{one.id}: {one.text}" if one.kind == "advisory" else one.text
 
 

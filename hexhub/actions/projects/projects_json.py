@@ -125,15 +125,15 @@ async def search(
     # hex.pm once allowed capitals.
     names = {(each, spelled) for each in repositories for spelled in (name, name.lower())}
     found = await find_usages(hub, organizations, names, requirement)
-    used = {(each["repository"], each["package"]) for each in found}
+    used = [(each["repository"], each["package"], each["version"]) for each in found]
     latest = await latest_versions.find(hub, viewer, in_scope, used)
-    for each in found:
-        each |= _updates(each["version"], latest[each["repository"], each["package"]])
+    for each, locked in zip(found, used, strict=True):
+        each |= _updates(latest[locked])
     return [each for each in found if each["outdated"] or not only_outdated]
 
 
-def _updates(version: str, latest: str | None) -> dict[str, Any]:
-    return {"latest_version": latest, "outdated": latest_versions.is_behind(version, latest)}
+def _updates(latest: latest_versions.Latest) -> dict[str, Any]:
+    return {"latest_version": latest.version, "outdated": latest.is_newer}
 
 
 async def find_usages(
@@ -170,7 +170,7 @@ async def serialize_details(
         (each.release.organization, each.release.name, each.release.version)
         for each in report.releases
     ]
-    latest = await latest_versions.find(hub, viewer, in_scope, (each[:2] for each in locked))
+    latest = await latest_versions.find(hub, viewer, in_scope, locked)
     with hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
         names = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
@@ -183,7 +183,7 @@ async def serialize_details(
             "missing": await time_slices.gather(map(asdict, missing)),
             "dependencies": await time_slices.gather(
                 {"repository": repository, "package": name, "version": version}
-                | _updates(version, latest[repository, name])
+                | _updates(latest[repository, name, version])
                 for repository, name, version in locked
             ),
             "changes": [

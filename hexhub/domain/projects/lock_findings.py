@@ -100,8 +100,6 @@ class CheckedRelease:
     signature_failure: str | None = None
     is_unconfirmed: bool = False
     is_hosted: bool = False
-    optional: tuple[str, ...] = ()
-    """The public packages that it optionally depends on."""
 
     @property
     def worst(self) -> str | None:

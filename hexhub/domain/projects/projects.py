@@ -65,14 +65,19 @@ def project_name(given: str) -> str:
 
 
 def parse_requirement(given: str) -> Requirement:
-    """Parse a requirement, reading a short version such as `< 2.1` as `< 2.1.0`. Raises Invalid."""
+    """Parse a requirement, reading `< 2.1` as `< 2.1.0`, and `2.1` as that series. Raises Invalid."""
 
     def whole(found: re.Match[str]) -> str:
         missing = 2 - found["version"].count(".")
+        if found["operator"] in ("", "=", "=="):
+            *first, last = found["version"].split(".")
+            following, end = ".".join((*first, str(int(last[:20]) + 1))), ".0" * missing + "-0"
+            return f" >= {found['version']}{end} and < {following}{end}"
         return found[0] if found["operator"] == "~>" else found[0] + ".0" * missing
 
+    text = re.sub(r"(?<=[0-9])(\.[x*])+(?![\w.])", "", " ".join(given.split()))
     try:
-        return Requirement.parse(_SHORT.sub(whole, " ".join(given.split())))
+        return Requirement.parse(" ".join(_SHORT.sub(whole, text).split()))
     except Malformed:
         raise Invalid({"requirement": "must be a requirement such as < 2.1 or ~> 1.4"}) from None
 

@@ -24,6 +24,8 @@ from hexhub.schema import PUBLIC, ProjectLock, Release
 RETRIED_FOR = timedelta(days=1)
 """How long after an upload its downloads are retried, also after a restart or failover."""
 PENDING_MAX = 50_000
+EXPECTED_FOR = timedelta(minutes=2)
+"""How long the other members assume that an upload's downloads are running."""
 
 
 class LockedReleases:
@@ -39,8 +41,10 @@ class LockedReleases:
         self._names = names
         self._steps = steps
         self._now = now
-        self._has_uploads = True
-        self._handled: set[tuple[str, datetime]] = set()
+        self._must_scan = True
+        self._uploads: dict[tuple[str, ...], datetime] = {}
+        """The lock files that have changed since the last run, and when."""
+        self._running: set[tuple[str, ...]] = set()
         self._pending: dict[tuple[str, str | None], datetime] = {}
         """The latest upload of each package and version. Without one, only the entry is needed."""
         self._retry_at: dict[tuple[str, str | None], datetime] = {}
@@ -49,29 +53,49 @@ class LockedReleases:
         self.close = self._store.subscribe(self._changed)
 
     def _changed(self, change: Change) -> None:
-        if change.keys is None or any(record is ProjectLock for record, _ in change.keys):
-            self._has_uploads = True
+        keys = [key for record, key in change.keys or () if record is ProjectLock]
+        if keys or change.keys is None:
+            self._uploads |= dict.fromkeys(keys, self._now())
+            if change.keys is None or len(self._uploads) > PENDING_MAX:  # it may never run here
+                self._must_scan, self._uploads = True, {}
             self.wake.set()
+
+    def is_in_progress(self, key: tuple[str, ...]) -> bool:
+        """Whether the first attempt to download a lock file's releases has yet to end."""
+        at = self._uploads.get(key)
+        return key in self._running or (at is not None and self._now() < at + EXPECTED_FOR)
 
     async def run(self) -> None:
         """Cache the releases of new uploads, and retry those that are still missing."""
         since = self._now() - RETRIED_FOR
-        if self._has_uploads:
-            self._has_uploads = False
+        self._running = set(self._uploads)
+        try:
             await self._queue_uploads(since)
-        self._pending = {key: at for key, at in self._pending.items() if at > since}
-        self._retry_at = {key: at for key, at in self._retry_at.items() if at > self._now()}
-        await for_each([key for key in self._pending if key not in self._retry_at], self._cache)
+            self._pending = {key: at for key, at in self._pending.items() if at > since}
+            self._retry_at = {key: at for key, at in self._retry_at.items() if at > self._now()}
+            await for_each([key for key in self._pending if key not in self._retry_at], self._cache)
+        finally:
+            self._running = set()
 
     async def _queue_uploads(self, since: datetime) -> None:
-        locks = await table_scans.collect_rows(self._store, ProjectLock)
-        recent = {(each.upload, each.uploaded_at): each for each in locks}
-        recent = {key: each for key, each in recent.items() if each.uploaded_at > since}
-        for lock in (each for key, each in recent.items() if key not in self._handled):
-            for key in await table_scans.read_in_thread(self._store, self._upstream_needs, lock):
-                if len(self._pending) < PENDING_MAX:
-                    self._pending[key] = max(lock.uploaded_at, self._pending.get(key, since))
-        self._handled = set(recent)
+        """Only the first run, or the one after a snapshot, reads every lock file."""
+        if self._must_scan:
+            self._must_scan = False
+            for row in await table_scans.collect_rows(self._store, ProjectLock):
+                if row.uploaded_at > since:
+                    self._uploads[row.organization, row.project, row.ref] = row.uploaded_at
+        for key, at in list(self._uploads.items()):
+            with self._store.view() as view:
+                lock = view.get(ProjectLock, *key)
+            if lock is not None and lock.uploaded_at > since:
+                await self._queue(lock, since)
+            if self._uploads.get(key) is at:  # or else it was uploaded again meanwhile
+                del self._uploads[key]
+
+    async def _queue(self, lock: ProjectLock, since: datetime) -> None:
+        for key in await table_scans.read_in_thread(self._store, self._upstream_needs, lock):
+            if len(self._pending) < PENDING_MAX:
+                self._pending[key] = max(lock.uploaded_at, self._pending.get(key, since))
 
     def _upstream_needs(self, view: View, lock: ProjectLock) -> list[tuple[str, str | None]]:
         def is_upstream(repository: str, name: str) -> bool:

@@ -37,6 +37,7 @@ from hexhub.mirror.read_ahead.walk import Walk
 from hexhub.mirror.registry.list_poller import POLL_EVERY_S, ListPoller
 from hexhub.runtime.burst import Burst
 from hexhub.runtime.task_runner import Task, for_each
+from hexhub.schema import ProjectLock
 
 REPEAT_AFTER = timedelta(days=1)
 CONCURRENCY = 4
@@ -224,13 +225,22 @@ class ReadAhead:
             paths, hash((*versions,)), rules, until, walk.is_postponed, walk.failures
         )
 
-    def locked_advice(self) -> str:
+    def is_downloading(self, *lock_key: str) -> bool:
+        """Whether the releases of a project's lock file are being downloaded."""
+        is_due = self._locked.is_in_progress(lock_key) and self._queue.has_read_ahead
+        return is_due and not (self._index.is_offline() or self.suspension.reason)
+
+    def locked_advice(self, lock: ProjectLock) -> str:
         """Return why a locked release may be uncached, or how to cache it."""
         if not self._queue.has_read_ahead:
             return "read-ahead is off for its upstream, so build through the hub once"
         if reason := self.suspension.reason:
             return f"background downloads wait, because {reason}"
-        return "its download is pending, failed or was evicted; upload the lock file again to retry"
+        if self.is_downloading(lock.organization, lock.project, lock.ref):
+            return "it is being downloaded"
+        return (
+            "its download is postponed, failed or was evicted; upload the lock file again to retry"
+        )
 
     def failures(self) -> dict[str, Result]:
         """Return the files that the walks have failed to cache, unless they also lack the room."""

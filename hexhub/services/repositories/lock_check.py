@@ -233,11 +233,6 @@ class LockCheck:
             signature_failure=facts.signature_failure,
             is_unconfirmed=facts.is_unconfirmed and facts.not_checked is None,
             is_hosted=facts.own,
-            optional=tuple(
-                each.package
-                for each in (facts.release.dependencies if facts.release else ())
-                if each.optional and (each.repository or locked.organization) == PUBLIC
-            ),
         )
 
     def _absence(

@@ -14,16 +14,14 @@ from hexhub.derived import table_scans, time_slices
 from hexhub.domain.operations.sources import NotAllowed
 from hexhub.domain.projects import projects
 from hexhub.domain.projects.lock_findings import NO_ACCESS, OTHER_REPOSITORY, CheckedRelease
-from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import HubError, Malformed
 from hexhub.formats.dependencies.lockfile import ExternalDependency
 from hexhub.formats.network import outbound_url
 from hexhub.mirror.sources.repositories import COMMIT
-from hexhub.schema import PUBLIC, ProjectLock
+from hexhub.schema import ProjectLock
 
 if TYPE_CHECKING:
     from cluster import Store
-    from hexhub.mirror.mirror import Mirror
     from hexhub.mirror.named_upstreams import NamedUpstreams
     from hexhub.mirror.sources.sources import Sources
 
@@ -43,7 +41,7 @@ PREFETCH = "an administrator can run `hexhub mirror add --lock FILE`"
 
 @dataclass(frozen=True, slots=True)
 class MissingDependency:
-    """`repository` is None unless it is a Hex package, and `version` if only its entry is needed."""
+    """`repository` is None unless it is a Hex package."""
 
     repository: str | None
     package: str
@@ -65,22 +63,22 @@ class OutageReadiness:
         external: Sequence[ExternalDependency] | None = None,
     ) -> list[MissingDependency]:
         """Return what a build with empty caches would lack. `external` saves reading it."""
-        missing = list(filter(None, await time_slices.gather(map(self._of_release, checked))))
-        if lock.file == "mix.lock" and (mirror := self._upstreams.mirror(PUBLIC)):
-            missing += await _missing_entries(mirror, checked)
+        found = await time_slices.gather(self._of_release(lock, each) for each in checked)
+        missing = list(filter(None, found))
         if external is None and lock.other:
             external = await table_scans.read_in_thread(self._store, projects.external, lock)
-        for each in external or ():
-            if each.source not in ("local", "path") and (why := await self._of_external(each)):
-                missing.append(MissingDependency(None, each.name, each.commit, *why))
-        return missing
+        return missing + [
+            MissingDependency(None, each.name, each.commit, *why)
+            for each in external or ()
+            if each.source not in ("local", "path") and (why := await self._of_external(each))
+        ]
 
-    def _of_release(self, checked: CheckedRelease) -> MissingDependency | None:
+    def _of_release(self, lock: ProjectLock, checked: CheckedRelease) -> MissingDependency | None:
         of = checked.release
-        why = next(self._obstacles(checked), None)
+        why = next(self._obstacles(lock, checked), None)
         return MissingDependency(of.organization, of.name, of.version, *why) if why else None
 
-    def _obstacles(self, checked: CheckedRelease) -> Iterator[tuple[str, str]]:
+    def _obstacles(self, lock: ProjectLock, checked: CheckedRelease) -> Iterator[tuple[str, str]]:
         if checked.not_checked in (NO_ACCESS, OTHER_REPOSITORY):
             yield "not_mirrored", NOT_ON_HUB
         for each in checked.findings:
@@ -92,7 +90,7 @@ class OutageReadiness:
         if (mirror := self._upstreams.mirror(checked.release.organization)) is None:
             yield "not_mirrored", "this hub has no upstream"
         elif not (mirror.cached.tarball(name, version) and mirror.cached.entry(name)):
-            yield "not_cached", f"not cached: {mirror.read_ahead.locked_advice()}"
+            yield "not_cached", f"not cached: {mirror.read_ahead.locked_advice(lock)}"
 
     async def _of_external(self, each: ExternalDependency) -> tuple[str, str] | None:
         repositories = self._sources.repositories
@@ -105,18 +103,3 @@ class OutageReadiness:
             if row and is_locked and await repositories.has_commit(row, each.commit or ""):
                 return None
         return "not_cached", f"its Git commit is not cached: build through the hub, or {PREFETCH}"
-
-
-async def _missing_entries(
-    mirror: Mirror, checked: Sequence[CheckedRelease]
-) -> list[MissingDependency]:
-    """mix requests the entry of an optional dependency, even if the lock file lacks it."""
-    locked = {each.release.name for each in checked if each.release.organization == PUBLIC}
-    missing = []
-    for name in sorted({name for each in checked for name in each.optional} - locked):
-        is_needed = mirror.names.source(name) is PackageSource.UPSTREAM
-        if is_needed and not (mirror.cached.entry(name) or await mirror.names.is_unlisted(name)):
-            text = "the registry entry of this optional dependency is not cached"
-            advice = mirror.read_ahead.locked_advice()
-            missing.append(MissingDependency(PUBLIC, name, None, "not_cached", f"{text}: {advice}"))
-    return missing

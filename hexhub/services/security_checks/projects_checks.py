@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import TYPE_CHECKING, Protocol
 
@@ -17,21 +17,29 @@ from cluster import Change, Record, View
 from hexhub.clock import Clock
 from hexhub.derived import table_scans
 from hexhub.domain.catalog import advisories
-from hexhub.domain.operations import cached_files
+from hexhub.domain.operations import cached_files, mirror_settings
 from hexhub.domain.projects import project_alerts, projects
 from hexhub.runtime.task_runner import Batch, Task
 from hexhub.schema import (
     PUBLIC,
     AcceptedAdvisory,
     Advisory,
+    AllowedName,
     AllowedSource,
     CachedFile,
+    FormerName,
     Membership,
+    MirrorTransfer,
+    NamedUpstream,
+    Package,
     ProjectFindings,
     ProjectLock,
     Release,
     ReleaseFacts,
+    Removed,
+    ReservedName,
     Rule,
+    Setting,
     SourceRepository,
     UpstreamRemoval,
 )
@@ -50,9 +58,11 @@ REMEMBER_S = 600.0
 HOURLY_S = 3600.0
 BATCH_SIZE = 20
 GIT_SOURCES = frozenset({AllowedSource, SourceRepository})
-CONCERN = GIT_SOURCES.union(
-    {AcceptedAdvisory, Advisory, Release, Rule, CachedFile, ReleaseFacts, UpstreamRemoval}
-)
+OF_ALL = frozenset({MirrorTransfer, NamedUpstream, ReservedName, Rule, Setting})
+OF_NAME = frozenset({AllowedName, FormerName, Package})
+OF_RELEASE = frozenset({Release, ReleaseFacts, Removed, UpstreamRemoval})
+CONCERN = GIT_SOURCES | OF_ALL | OF_NAME | OF_RELEASE | {AcceptedAdvisory, Advisory, CachedFile}
+"""The tables that a check reads, besides the lock file's own. A test traces its reads."""
 ENTRY = "packages/"
 TARBALL = "tarballs/"
 CHECK_EVERY = timedelta(days=1)
@@ -99,6 +109,10 @@ class ProjectChecks:
         """Rows that have changed, and when."""
         self._pending: dict[LockKey, None] = {}
         """Branches that are affected by a change and not yet checked successfully."""
+        self._changed_at = datetime.fromtimestamp(0, UTC)
+        self._uploads: dict[tuple[str, ...], datetime] = {}
+        """The value of `_changed_at` when the findings of each branch were last written."""
+        self._claims = self._read_claims()
         self._checking = asyncio.Lock()
         self._wake = asyncio.Event()
 
@@ -135,14 +149,40 @@ class ProjectChecks:
     def changed(self, change: Change) -> None:
         """Buffer the changed rows that can affect findings."""
         at = self._clock.monotonic()
-        for record, key in change.keys or ():
-            if record in CONCERN and (record is not CachedFile or _is_of_package(key[0])):
-                self._changes[record, key] = at
-                self._wake.set()
+        # A snapshot names no rows, and a rule concerns every project.
+        if change.keys is None:  # a snapshot names no rows, and a rule concerns every project
+            self._claims = self._read_claims()
+        keys: Iterable[RowKey] = [(Rule, ())] if change.keys is None else change.keys
+        for record, key in keys:
+            if record is ProjectFindings:
+                self._uploads[key] = self._changed_at
+            elif _is_read(record, key) and (record is not Package or self._update_claim(key)):
+                self._changed_at = self._clock.now()
+            else:
+                continue
+            self._changes[record, key] = at
+            self._wake.set()
+
+    def _read_claims(self) -> dict[tuple[str, ...], int]:
+        with self._store.view() as view:
+            return {(row.repository, row.name): _claim(row) for row in view.scan(Package)}
+
+    def _update_claim(self, key: tuple[str, ...]) -> bool:
+        """Whether a check's part of a package has changed. Every publish rewrites its row."""
+        before = self._claims.pop(key, None)
+        with self._store.view() as view:
+            if (row := view.get(Package, *key)) is not None:
+                self._claims[key] = _claim(row)
+        return self._claims.get(key) != before
 
     def _forget(self, before: float) -> None:
         for name in [name for name, at in self._changes.items() if at < before]:
             del self._changes[name]
+        self._prune_uploads()
+
+    def _prune_uploads(self) -> None:
+        buffered = (key for record, key in self._changes if record is ProjectFindings)
+        self._uploads = {key: self._uploads[key] for key in buffered if key in self._uploads}
 
     async def check_changed(self) -> None:
         """Check the projects affected by buffered changes, then queue due emails."""
@@ -153,28 +193,46 @@ class ProjectChecks:
         changes, self._changes = self._changes, {}
         try:
             if changes:
-                read = table_scans.read_in_thread(self._store, _affected_branches, changes)
+                read = table_scans.read_in_thread(self._store, self._find_affected, changes)
                 self._pending |= await read
         except BaseException:
             self._changes = changes | self._changes
             raise
+        self._prune_uploads()
         await self._check_each(list(self._pending))
 
     def affected_branches(self) -> list[LockKey]:
         """Return the branches affected by buffered changes."""
         with self._store.view() as view:
-            return list(_affected_branches(view, self._changes))
+            return list(self._find_affected(view, self._changes))
+
+    def _find_affected(self, view: View, changes: Iterable[RowKey]) -> dict[LockKey, None]:
+        relevant = (
+            each
+            for each in changes
+            if each[0] is not ProjectFindings or self._overlapped(view, each[1])
+        )
+        return _affected_branches(view, relevant)
+
+    def _overlapped(self, view: View, key: tuple[str, ...]) -> bool:
+        """Whether an upload wrote these findings, and may have missed a change while it ran."""
+        lock, row = view.get(ProjectLock, *key), view.get(ProjectFindings, *key)
+        changed_at = self._uploads.get(key, self._changed_at)
+        return bool(lock and row and row.checked_at == lock.uploaded_at < changed_at)
 
     async def check_old(self) -> None:
-        """Redo incomplete and day-old checks: cooldowns end, and the upstream retires releases."""
+        """Redo incomplete and day-old checks, and those that the passing of time may have changed."""
         now = self._clock.now()
         with self._store.view() as view:
+            expired = _last_expiry(view, now)
             old = [
                 (row.organization, row.project, row.ref)
                 for row in view.scan(ProjectFindings)
                 if (row.incomplete and self._has_upstream)
                 or row.is_ready is None
                 or row.checked_at + CHECK_EVERY <= now
+                or row.checked_at.date().isoformat() <= expired
+                or (not row.is_ready and row.days and row.days[-1].low)  # perhaps a cooldown
             ]
         await self._check_each(old)
 
@@ -257,15 +315,26 @@ def _affected_branches(view: View, changes: Iterable[RowKey]) -> dict[LockKey, N
     prefixes: set[tuple[str, ...]] = set()
     versions: dict[tuple[str, str, str], None] = {}
     locations: set[str] = set()
+    advisory_ids: set[str] = set()
     for record, key in changes:
-        if record is Rule or (record is CachedFile and not _is_of_package(key[0])):
+        if record in OF_ALL or (record is CachedFile and not _is_of_package(key[0])):
             prefixes.add(())
+        elif record is ProjectFindings:
+            prefixes.add(key)
         elif record in GIT_SOURCES:
             locations.add(key[0].lower())
         elif record is AcceptedAdvisory:
             prefixes.add(tuple(filter(None, key[:2])))
         else:
             versions |= dict.fromkeys(_affected_versions(view, record, key, users))
+        if record is Advisory:
+            row = view.get(Advisory, key[0])
+            advisory_ids.update((row.id, *row.aliases) if row else ("",))
+    # A changed advisory may no longer affect a release. The aliases of a deleted one are unknown.
+    for findings in view.scan(ProjectFindings) if advisory_ids else ():
+        named = {each.split(" ")[1] for each in findings.known if each.startswith("advisory ")}
+        if named and not advisory_ids.isdisjoint(("", *named)):
+            found[findings.organization, findings.project, findings.ref] = None
     for lock in view.scan(ProjectLock) if locations else ():
         urls = " ".join(each.url or "" for each in lock.external or ()).lower()
         if any(each in urls for each in locations) or (lock.other and lock.external is None):
@@ -283,9 +352,13 @@ def _affected_versions(
     key: tuple[str, ...],
     locked: Callable[[str, str], Iterable[str]],
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield (repository, package, version) for a changed release, removal, file or advisory."""
-    if record in (Release, ReleaseFacts, UpstreamRemoval):
-        yield key[0], key[1], key[2]
+    """Yield (repository, package, version) for a changed release, name, file or advisory."""
+    if record in OF_RELEASE:  # the removal of a whole package has no version
+        yield from ((key[0], key[1], each) for each in ([key[2]] if key[2] else locked(*key[:2])))
+    elif record in OF_NAME:  # a local name also decides whether the public one is served
+        repository, name = key if record is Package else (PUBLIC, key[0])
+        for each in {repository, PUBLIC}:
+            yield from ((each, name, version) for version in locked(each, name))
     elif record is CachedFile:
         upstream, path = cached_files.split_key(key[0])
         name, _, rest = path.partition("/")[2].partition("-")
@@ -296,6 +369,23 @@ def _affected_versions(
             for version in locked(about.repository, about.package):
                 if advisories.may_affect(advisory, about.repository, about.package, version):
                     yield about.repository, about.package, version
+
+
+def _last_expiry(view: View, now: datetime) -> str:
+    """Return the last day of the most recently expired acceptance or exemption, or nothing."""
+    days = [row.expires_on for row in view.scan(AcceptedAdvisory)]
+    days += [row.expires_on for row in view.scan(Rule) if row.expires_on]
+    return max((day for day in days if day < now.date().isoformat()), default="")
+
+
+def _claim(row: Package) -> int:
+    return hash((row.created_at, row.clash, row.unchecked_at, row.yields))
+
+
+def _is_read(record: type[Record], key: tuple[str, ...]) -> bool:
+    if record is CachedFile:
+        return _is_of_package(key[0])
+    return key == (mirror_settings.MIRROR,) if record is Setting else record in CONCERN
 
 
 def _is_of_package(key: str) -> bool:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
+from urllib.parse import quote
 
 from aiohttp.web import Response, StreamResponse
 
@@ -11,13 +13,13 @@ from hexhub.actions.projects import latest_versions, lock_reports, projects_json
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog.typed_packages import Intent
 from hexhub.domain.projects import accepted_advisories, projects, refs
-from hexhub.domain.projects.lock_findings import CheckedRelease
 from hexhub.errors import BadParameter, BadRequest, Errors, Invalid, NotFound, TooLarge
+from hexhub.formats.advisories.advisory_ids import normalize_id
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ProjectFindings, ProjectLock
 from hexhub.sites.shared.projects import projects_locks, projects_sbom
-from hexhub.sites.web.common import chart, forms, pages, setup_snippets
+from hexhub.sites.web.common import chart, forms, pages, setup_snippets, targets
 from hexhub.sites.web.common.form_pipelines import (
     SIGNED_IN,
     form_pipeline,
@@ -108,6 +110,10 @@ def _form_values(call: Call, name: str, project: str | None = None) -> dict[str,
         }
 
 
+def _is_downloading(call: Call, *lock_key: str) -> bool:
+    return call.hub.mirror is not None and call.hub.mirror.read_ahead.is_downloading(*lock_key)
+
+
 async def _index(
     call: Call, names: list[str], one: str | None, errors: Errors | None = None
 ) -> Response:
@@ -166,6 +172,7 @@ async def _index(
         only_outdated=only_outdated,
         found=found,
         error_message=error_message,
+        is_downloading=partial(_is_downloading, call),
         levels=projects_json.LEVELS,
     )
 
@@ -183,19 +190,30 @@ async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Respon
     with call.hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
         locks = projects.branches(view, lock.organization, lock.project)
+    locked = [
+        (each.release.organization, each.release.name, each.release.version)
+        for each in report.releases
+    ]
+    latest = await latest_versions.find(call.hub, call.viewer, in_scope, locked)
+    outdated = [
+        each for each, key in zip(report.releases, locked, strict=True) if latest[key].is_newer
+    ]
+    only_outdated = call.query.get("outdated") == "true"
     dependencies, pager = paginate(
-        call, [*report.releases, *report.external], projects_json.page_path(lock)
+        call,
+        outdated if only_outdated else [*report.releases, *report.external],
+        projects_json.page_path(lock) + "&outdated=true" * only_outdated,
     )
-    locked = (each.release for each in dependencies if isinstance(each, CheckedRelease))
-    names = ((each.organization, each.name) for each in locked)
     shown = report.found[:FINDINGS_SHOWN_MAX]
     return await pages.long_page(
         "orgs/project.html",
         status=422 if errors else 200,
         errors=errors,
         dependencies=dependencies,
-        latest=await latest_versions.find(call.hub, call.viewer, in_scope, names),
-        is_behind=latest_versions.is_behind,
+        latest=latest,
+        outdated_count=len(outdated),
+        only_outdated=only_outdated,
+        is_downloading=_is_downloading(call, lock.organization, lock.project, lock.ref),
         missing=missing[:FINDINGS_SHOWN_MAX],
         missing_count=len(missing),
         pager_of=pager,
@@ -230,11 +248,20 @@ async def lock_file(call: Call) -> StreamResponse:
     return projects_locks.download(lock, data)
 
 
+def _page(call: Call) -> str:
+    """Return the project's page, or the list if it was removed."""
+    name, project = call.path["name"].lower(), call.path["project"].lower()
+    with call.hub.store.view() as view:
+        is_member = permissions.has_role(view, call.actor, name, "read")
+        remains = is_member and any(view.scan(ProjectLock, name, project))
+    return f"/orgs/{quote(name, '')}/projects" + (f"/{project}" if remains else "")
+
+
 @routes.post(ONE, allow=SIGNED_IN)
-@forms.Form("Revoke acceptance", REVOKED, "advisory, project", when="act=revoke")
-@forms.Form("Remove project", "Project removed.", when="act=remove")
-@forms.Form("Remove branch or tag", fields="ref", when="act=remove-ref")
-@forms.Form("Accept advisory", "The advisory was accepted.", ACCEPTANCE_FIELDS)
+@forms.Form("Revoke acceptance", REVOKED, "advisory, project", page=_page, when="act=revoke")
+@forms.Form("Remove project", "Project removed.", page=_page, when="act=remove")
+@forms.Form("Remove branch or tag", fields="ref", page=_page, when="act=remove-ref")
+@forms.Form("Accept advisory", "The advisory was accepted.", ACCEPTANCE_FIELDS, page=_page)
 async def change(call: Call) -> StreamResponse:
     """Accept an advisory, revoke an acceptance, or remove a ref or the project."""
     name, act = _organization(call, "write"), form_text(call, "act")
@@ -247,10 +274,7 @@ async def change(call: Call) -> StreamResponse:
         return pages.redirect(f"/orgs/{name}/projects")
     if act == "remove-ref" and form_text(call, "ref"):
         await store.transact(projects.remove, call.origin, name, lock.project, lock.ref, call.now)
-        with store.view() as view:
-            remains = any(view.scan(ProjectLock, name, lock.project))
-        page = f"/orgs/{name}/projects" + (f"/{lock.project}" if remains else "")
-        return pages.redirect(page, message=f"Removed the {refs.describe(lock)}.")
+        return pages.redirect(_page(call), message=f"Removed the {refs.describe(lock)}.")
     if act == "revoke":
         await _revoke(call)
     elif act == "accept":
@@ -261,6 +285,10 @@ async def change(call: Call) -> StreamResponse:
             form_text(call, "reason"),
             form_text(call, "expires_on"),
         )
+        with store.view() as view:  # the form lists only advisories that are not accepted
+            accepted = accepted_advisories.in_effect(view, name, project, call.now)
+        if normalize_id(terms[0]) in accepted:
+            raise targets.Outdated
         try:
             await store.transact(
                 accepted_advisories.accept, call.origin, name, project, *terms, call.now

@@ -1,12 +1,14 @@
 """An upload caches its releases, and its project reports what an outage would break."""
 
 import re
+from unittest.mock import patch
 
 import pytest
 from aiohttp.web import Response
 
+from hexhub.derived import table_scans
 from hexhub.formats.repository.registry import Dependency
-from hexhub.schema import PrefetchedFile
+from hexhub.schema import PrefetchedFile, ProjectLock
 from hexhub.services.security_checks.projects_checks import ProjectChecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.read_ahead.walks import adjust, follow, mirror_of, unrequested
@@ -159,7 +161,7 @@ async def test_the_limits_of_read_ahead_apply(world, team, limit, why):
 
 
 @pytest.mark.parametrize("locked", ["app", "acme/core"])
-async def test_the_entry_of_an_optional_dependency_is_needed(world, team, locked):
+async def test_an_optional_dependency_is_cached_but_not_needed(world, team, locked):
     world.upstream.publish("app", "1.0.0", needs=[Dependency("extra", "~> 1.0", optional=True)])
     core = package("core", requirements={"extra": Requirement("~> 1.0", optional=True)})
     assert (await team.mara.publish(core, repository="acme")).status == 201
@@ -167,7 +169,66 @@ async def test_the_entry_of_an_optional_dependency_is_needed(world, team, locked
     await team.run_tasks()
     assert await team.missing() == {}
     assert (await team.node("mirror", "evict", "--path", "packages/extra")).code == 0
-    assert "extra the registry entry" in await team.page(f"{PROJECTS}/shop")
+    await team.checks.check_changed()
+    assert await team.missing() == {}
+
+
+async def test_an_evicted_entry_is_missing_although_its_tarball_is_cached(team):
+    await team.upload({"web": "1.0.0"})
+    await team.run_tasks()
+    assert (await team.node("mirror", "evict", "--path", "packages/web")).code == 0
+    assert "web 1.0.0 not cached" in await team.page(f"{PROJECTS}/shop")
+
+
+async def test_running_downloads_are_shown_as_such(world, team):
+    world.upstream.statuses[f"/{OLD}"] = 404
+    await team.upload({"web": "1.0.0"})
+    assert "it is being downloaded" in await team.page(f"{PROJECTS}/shop")
+    assert "not ready, downloading" in await team.page("/projects")
+    await mirror_of(team.node).read_ahead.run()
+    assert "upload the lock file again" in await team.page(f"{PROJECTS}/shop")
+    assert "downloading" not in await team.page("/projects")
+
+
+async def test_an_upload_reads_no_other_lock_file(team):
+    await team.upload({"extra": "1.0.0"}, project="blog")
+    await team.run_tasks()
+    with patch.object(table_scans, "collect_rows", wraps=table_scans.collect_rows) as scans:
+        await team.upload({"web": "1.0.0"})
+        await team.run_tasks()
+    assert mirror_of(team.node).cached.is_requested(OLD)
+    assert ProjectLock not in [each.args[1] for each in scans.call_args_list]
+
+
+async def test_a_page_counts_and_filters_its_outdated_dependencies(world, team):
+    for name, versions in {"live": "0.9.0 1.0.0-rc.1 1.0.0-rc.2", "old": "1.0.0"}.items():
+        for version in versions.split():
+            world.upstream.publish(name, version)
+    world.upstream.retire("old", "1.0.0")
+    await team.upload({"web": "1.0.0", "live": "1.0.0-rc.1", "extra": "1.0.0", "old": "1.0.0"})
+    page = await team.page(f"{PROJECTS}/shop")
+    assert "2 of 4 packages outdated" in page
+    assert "old 1.0.0 all retired" in page
+    table = (await team.page(f"{PROJECTS}/shop?outdated=true")).partition("Latest")[2]
+    assert "live 1.0.0-rc.1 1.0.0-rc.2 outdated" in table
+    assert ("web 1.0.0" in table, "extra" in table) == (True, False)
+
+
+async def test_a_short_version_finds_its_series(team):
+    for project, version in {"a": "2.0.5", "b": "2.1.0-rc.1", "c": "3.0.0", "d": "20.0.0"}.items():
+        await team.upload({"web": version}, project=project)
+    expected = {
+        "2.0": "a",
+        "2": "ab",
+        "2.x": "ab",
+        "== 2.1": "b",
+        "2.0 or 3": "ac",
+        "< 2.1": "ab",
+        "2.0.0": "",
+    }
+    for typed, projects in expected.items():
+        found = (await team.mara.get(f"/api{PROJECTS}?package=web&requirement={typed}")).value
+        assert "".join(each["project"] for each in found) == projects, typed
 
 
 async def test_dependencies_that_the_hub_cannot_cache_are_named(world, team):
@@ -216,6 +277,19 @@ async def test_the_page_of_a_private_copy_sends_no_upstream_request(world, team)
     await team.upload({"acme/extra": "1.0.0"})
     await world.advance(hours=2)
     assert "extra 1.0.0 1.0.0 acme No findings" in await team.page(f"{PROJECTS}/shop")
+
+
+async def test_an_uncached_release_names_the_cached_ones_during_an_outage(world, team):
+    adjust(team.node, read_ahead=0)
+    await team.mara.get(f"/repo/{OLD}")
+    await team.mara.get("/repo/packages/web")
+    world.upstream.outage = fail
+    page = await team.browser.get("/packages/web/1.0.1/files")
+    assert (page.status, "Cached versions: 1.0.0." in page.text) == (503, True)
+    assert (
+        "Cached versions"
+        not in (await Browser(team.node.hub).get("/packages/web/1.0.1/files")).text
+    )
 
 
 async def test_the_versions_tab_marks_cached_releases_for_signed_in_users(team):
