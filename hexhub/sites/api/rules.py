@@ -35,11 +35,11 @@ async def block(call: Call) -> StreamResponse:
     # A misspelled `requirement` would block every version.
     if unknown := sorted({*call.body, *call.query} - {*FIELDS, "_format"}):
         raise Invalid({unknown[0][:100]: f"is unknown: the fields are {', '.join(FIELDS)}"})
-    kind, *terms = map(call.parameter, FIELDS)
+    kind, pattern, requirement, reason = map(call.parameter, FIELDS)
     if kind not in (None, "deny"):
         raise Invalid({"kind": "must be deny: ask a hub administrator for other rules"})
     rule = await call.hub.store.transact(
-        organization_rules.block, call.origin, name, *terms, call.now
+        organization_rules.block, call.origin, name, pattern, requirement, reason, call.now
     )
     match, is_complete = await rule_effects.report(call.hub, rule, call.viewer)
     effect = {"matched": match.matched, "matched_all": is_complete}
