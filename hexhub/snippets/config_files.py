@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from textwrap import indent
 
 from hexhub.domain.catalog import snippets as dependencies
 from hexhub.formats.git import git_names
@@ -31,20 +30,6 @@ def mix_selector(target: Target) -> str:
 def rebar3_selector(target: Target) -> str:
     """The lines with which a rebar3 project selects the hub's profile."""
     return setup_script.render_file(setup_script.REBAR3_SELECTOR, target.url)
-
-
-def mix_options(target: Target) -> str:
-    """The project options beside a selector. Alone, `api_url` would apply to a hex.pm sign-in."""
-    guard = setup_script.render_file(setup_script.MIX_GUARD, target.url).strip()
-    tasks = (f'"{task}": ["hexhub", "{task}"]' for task in setup_script.GUARDED_TASKS)
-    aliases = indent(",\n".join([f"hexhub: {guard}", *tasks]), "  ")
-    return f"""\
-# Prevents publishing to hex.pm.
-hex: [api_url: "{target.url}/api"],
-aliases: [
-  # Loads the HexHub selector for editors, and stops without it.
-{aliases}
-],"""
 
 
 def mix_publish_guard(target: Target) -> str:

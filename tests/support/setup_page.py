@@ -2,8 +2,9 @@
 
 import html
 import re
+import subprocess
+import sys
 
-from hexhub.snippets import profile_name
 from tests.upgrade import releases
 
 BLOCK = re.compile(r'<pre[^>]*aria-label="([^"]*)"[^>]*>(.*?)</pre>', re.DOTALL)
@@ -63,21 +64,41 @@ def without_installation(script):
     return re.sub(r"(?m)^apt-get .*\n", "", with_options(script, "--no-install"))
 
 
-def selector_of_0_6_0(url):
-    return released_selector(releases.V0_6_0, url)
+def evaluate_in(release, expression):
+    """The text that an expression with the names of `hexhub.snippets` returns in a release."""
+    code = f"from hexhub.snippets import Target, render, setup_script; print(end={expression})"
+    folder = releases.check_out(release)
+    return subprocess.check_output([sys.executable, "-c", code], cwd=folder, text=True)
 
 
-def released_selector(release, url):
-    file = releases.check_out(release) / "hexhub/snippets/setup_script/selector.exs"
-    return file.read_text().replace("@NAME@", profile_name(url)).replace("@PUBLIC_URL@", url)
+def former_lines(release, url):
+    """The options and the selector of a release that had the selector in the configuration."""
+    options, selector = (
+        f"render('mix-{each}', Target({url!r}, 'acme'))" for each in ("options", "selector")
+    )
+    if release == releases.V0_6_0:
+        options = repr(f'hex: [api_url: "{url}/api"],')
+    return evaluate_in(release, options), evaluate_in(release, selector)
 
 
-def commit_lines(project, options, selector):
-    """Add a selector and options to a project of `write_project`, and merge their aliases."""
+def commit_block(project, block):
+    """Add the selector to a project's mix.exs."""
+    file = project / "mix.exs"
+    file.write_text(f"{file.read_text()}\n{block}\n")
+
+
+def commit_options(project, options):
+    """Add options to a project of `write_project`, and merge their aliases."""
     file, own = project / "mix.exs", "aliases: [docs: &docs/1"
     merged = (
         options.replace("aliases: [", f"{own}, ") if "aliases" in options else f"{options} {own}]"
     )
     file.write_text(file.read_text().replace(f"{own}]", merged))
+
+
+def commit_former_lines(project, release, url):
+    """Add a release's options and selector to a project of `write_project`."""
+    options, selector = former_lines(release, url)
+    commit_options(project, options)
     (project / "config").mkdir()
     (project / "config/config.exs").write_text(f"import Config\n\n{selector}\n")

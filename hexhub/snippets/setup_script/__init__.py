@@ -17,27 +17,32 @@ from hexhub.domain.auth import oauth_clients
 from hexhub.formats.git import git_names
 
 SECTIONS = (
-    *("main", "hub", "http", "profile", "machine", "authorities", "project", "project_checks"),
-    *("edits", "removal", "fetch_check", "mix_check", "tools", "programs", "old_setup", "common"),
+    *("main", "hub", "http", "profile", "machine", "authorities", "project", "repository"),
+    *("project_checks", "edits", "conversion", "removal", "fetch_check", "mix_check", "tools"),
+    *("programs", "old_setup", "common"),
 )
 NEWEST_HEX, NEWEST_REBAR3 = "2.8.0", "3.28.1"
 """The newest clients that are known to accept the hub's RSA key for `hexpm`."""
 COMMANDS = frozenset({"setup", "login", "status", "run", "logout", "undo", "help"})
 """The commands that could also be the name of an organization."""
-MIX_SELECTOR, REBAR3_SELECTOR = "selector.exs", "selector.script"
-MIX_GUARD = "guard.exs"
-"""The `hexhub` alias. It loads the selector once, because a second `loadconfig` would discard
-`runtime.exs`, and stops without one. It allows a machine that already uses the hub, such as a bot,
-and an unpacked package, which has no `config/`: `mix archive.install` runs `deps.get` in it."""
-GUARDED_TASKS = (
-    *("deps.get", "deps.update", "hex.audit", "hex.docs", "hex.info", "hex.organization"),
-    *("hex.outdated", "hex.owner", "hex.package", "hex.publish", "hex.retire", "hex.user"),
-)
-"""These can send a private name to a repository, or start or refresh a sign-in."""
+MIX_SELECTOR = "selector.exs"
+"""The block at the end of `mix.exs`. Published packages contain it, and can never be corrected.
+
+- In a dependency, it evaluates only its first two conditions. Mix replaces the `deps_path` of a
+  dependency, and of a package that it installs, with an absolute path. `deps_app_path` identifies
+  a dependency whose own `deps_path` is that same path, from Elixir 1.15.
+- `project/0` is called last, because `Mix.install` has no project module, and can load the copy in
+  an umbrella's configuration.
+- Dependabot's parser runs `mix run` before it configures Hex. It also fetches any file whose name
+  is a literal argument of `Code.eval_file`.
+- `mix new` loads the umbrella, and omits the child's `config_path` after an error.
+- `hex_metadata.config` marks an unpacked package, which Nix builds as the top project.
+"""
+REBAR3_SELECTOR = "selector.script"
 EMBEDDED = (
     *("select.script", "select.exs", "rebar.config.script", "cacerts.script"),
     *("config_path.exs", "mix_edits.exs", "project_dependencies.exs", "fetch_check.exs"),
-    *(MIX_SELECTOR, MIX_GUARD, REBAR3_SELECTOR),
+    *(MIX_SELECTOR, REBAR3_SELECTOR),
 )
 STRAY_VARIABLES = (
     *("HEX_MIRROR", "HEX_MIRROR_URL", "HEX_TRUSTED_MIRROR", "HEX_TRUSTED_MIRROR_URL"),
@@ -86,7 +91,6 @@ def render_file(
         "NEWEST_HEX": NEWEST_HEX,
         "NEWEST_REBAR3": NEWEST_REBAR3,
         "READING_TASKS": READING_TASKS,
-        "GUARDED_TASKS": " ".join(GUARDED_TASKS),
         "CLIENT_ID": oauth_clients.SETUP.client_id,
         "GIT_LOGIN": git_names.NETRC_LOGIN,
         "STRAY_VARIABLES": " ".join(STRAY_VARIABLES),

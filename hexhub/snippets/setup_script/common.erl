@@ -83,10 +83,10 @@ require_complete_script() ->
     matches(read(escript:script_name()), "\n%%% END\n$") orelse
         fail("This script is incomplete. Download it again from ~ts/hexhub-setup", [?HUB]).
 
-%% Returns one of the files at the end of this script.
+%% Returns one of the files at the end of this script, also from another directory.
 embedded(Name) ->
     Pattern = ["(?m)^%%% FILE \\Q", Name, "\\E\\n((?:%\\| .*\\n)+)"],
-    {match, [Lines]} = re:run(read(escript:script_name()), Pattern, [{capture, [1], binary}]),
+    {match, [Lines]} = re:run(read(get(script)), Pattern, [{capture, [1], binary}]),
     re:replace(Lines, "(?m)^%\\| ", "", [global, {return, binary}]).
 
 matches(Text, Pattern) ->
@@ -121,7 +121,20 @@ confirm(_, #{"--machine" := _}) ->
 confirm(Question, _) ->
     Reply = not is_ci() andalso io:get_line("\n" ++ Question ++ " [y/N] "),
     is_list(Reply) orelse print("~nThere is no input. To accept, add --yes.", []),
-    is_list(Reply) andalso matches(utf8(Reply), "(?i)^\\s*y(es)?\\s*$").
+    is_list(Reply) andalso is_yes(Reply).
+
+%% Whether to ask a question that --yes must not answer.
+is_attended(Options) ->
+    not is_ci() andalso not is_map_key("--yes", Options).
+
+ask(Question) ->
+    case io:get_line(lists:flatten(["\n", Question, " "])) of
+        [_ | _] = Reply -> string:trim(Reply);
+        _ -> print("~nThere is no input.", []), ""
+    end.
+
+is_yes(Reply) ->
+    matches(utf8(Reply), "(?i)^\\s*y(es)?\\s*$").
 
 is_ci() ->
     not lists:member(os:getenv("CI", ""), ["", "false", "0"]).

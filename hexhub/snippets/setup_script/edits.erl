@@ -1,14 +1,13 @@
 %%% The lines that select the profile in a project
 %%%
 %%% An edit has a `file`, the `lines` to display, and the file's new `content`, which is `manual` if no
-%%% safe position was found. Its `kind` is `required`, `recommended` or `organization`.
+%%% safe position was found. Its `kind` is `required`, `recommended` or `organization`, or one of
+%%% conversion.erl. Each question's edits are planned after the earlier ones were applied.
 
 offer_selectors([], Names, Dir, _, _) ->
     print("~nNext, run this in each project that does not select the hub yet:~n~n  ~ts~n",
           [lists:join(" ", [saved_command(Dir), "setup" | Names])]);
-offer_selectors(Projects, Names, Dir, #{organizations := Organizations} = Profile, Options) ->
-    [fail("The profile was saved, but this project was not changed. ~ts", [Problem])
-     || Problem <- other_hub_problems(Projects) ++ variable_path_problems(Projects)],
+offer_selectors(Folders, Names, Dir, #{organizations := Organizations} = Profile, Options) ->
     %% Any user can add you to an organization, so several are never listed by default.
     Listed =
         case {Names, Organizations} of
@@ -16,55 +15,84 @@ offer_selectors(Projects, Names, Dir, #{organizations := Organizations} = Profil
             {[], _} -> Organizations;
             _ -> Names
         end,
-    Mix = mix_edits([Project || #{tool := mix} = Project <- Projects], Listed, Dir, Profile),
-    All = Mix ++ [Edit || #{tool := rebar3} = Project <- Projects, Edit <- rebar3_edits(Project, Listed)],
-    {Private, Planned} = lists:partition(fun(#{kind := Kind}) -> Kind == organization end, All),
-    %% A job cannot commit upgraded lines, and may check that its checkout is unchanged.
-    IsComplete = is_ci() andalso [Edit || #{kind := required} = Edit <- Mix] == [],
-    Edits = Planned -- [Edit || IsComplete, Edit <- Mix],
-    Edits == [] andalso print("This project selects the profile.", []),
-    Remaining = offer_edits(Edits, "Add these lines to this project?", Options),
-    IsDeclined = fun(#{content := Content}) -> Content /= manual end,
-    %% The content of these edits includes the earlier ones.
-    lists:any(IsDeclined, Remaining) orelse
-        offer_edits([unless_public(Edit, Profile) || Edit <- Private],
-                    "Always publish to this organization, and never publicly?", Options),
+    All = plan_edits(Folders, fun(Projects) ->
+        [fail("The profile was saved, but this project was not changed. ~ts", [Problem]) || Problem <- other_hub_problems(Projects)],
+        check_mix_edits([{Project, Edit} || #{tool := mix} = Project <- Projects, Edit <- mix_edits(Project)], Dir, Profile) ++
+            [Edit || #{tool := rebar3} = Project <- Projects, Edit <- rebar3_edits(Project, Listed)]
+    end),
+    {Conversions, Edits} = lists:partition(fun(#{kind := Kind}) -> Kind == conversion end, All),
+    {Subject, Object} = case Folders of [_] -> {"This project selects", "this project"}; _ -> {"These projects select", "these projects"} end,
+    Edits == [] andalso print("~ts the profile.", [Subject]),
+    Remaining = offer_edits(Edits, fun() -> confirm("Add these lines to " ++ Object ++ "?", Options) end),
+    IsDeclined = lists:any(fun(Edit) -> is_automatic(Edit) end, Remaining),
+    offer_conversion(Conversions, Dir, Options),
+    offer_former_removal(Folders, Dir, Profile, Options),
+    IsDeclined orelse offer_organization(Folders, Listed, Dir, Profile, Options),
     Required = lists:uniq([File || #{kind := required, file := File} <- Remaining]),
     Required == [] orelse is_machine_wide(Dir) orelse
         fail("The profile was saved, but the setup is incomplete. Add the lines above to ~ts, and run it again.~n"
              "~tsFor a job that must not change the project, add --machine.",
-             [lists:join(", ", Required),
-              ["To accept every offered line, add --yes. " || lists:any(IsDeclined, Remaining)]]).
+             [lists:join(", ", Required), ["To accept every offered line, add --yes. " || IsDeclined]]).
 
-%% A library that is already public must not move because of --yes. Its name is not sent, because
-%% the hub would request an unpublished one from its upstream.
-unless_public(#{file := File, lines := Lines} = Edit, #{key := Key, sample_packages := [_ | _]}) ->
-    Declared = re:run(code(File), "(?:\\b(?:app|name):|@app\\w*)\\s+[:\"](\\w+)", [global, {capture, [1], binary}]),
-    case [Name || {match, Found} <- [Declared], Names <- try_payload("/repo/names", Key),
-                  [Name] <- Found, lists_package(Names, Name)] of
-        [] -> Edit;
-        [Name | _] -> edit(organization, File, ["# ", Name, " is a public package. Add this only to a private fork.\n", Lines], manual)
-    end;
-unless_public(Edit, _) ->
-    Edit.
+%% One tool's umbrella child can be listed as another tool's project.
+plan_edits(Folders, Function) ->
+    Edits = [Edit#{file := below(Folder, File)} || {Folder, #{file := File} = Edit} <- in_each(Folders, Function)],
+    lists:uniq(fun(#{file := File}) -> File end, Edits).
+
+%% A library that is already public must not move because of --yes.
+offer_organization(Folders, Listed, Dir, Profile, Options) ->
+    Organization = case Listed of [Only] -> Only; _ -> <<"ORGANIZATION">> end,
+    Edits = plan_edits([Folder || Listed /= [], Folder <- Folders], fun(Projects) ->
+        organization_edits([File || #{tool := mix, file := File} <- Projects], Organization, Dir, Profile)
+    end),
+    %% The names are not sent, because the hub would request an unpublished one from its upstream.
+    Lists = [List || Edits /= [], #{key := Key, sample_packages := [_ | _]} <- [Profile], List <- try_payload("/repo/names", Key)],
+    {Public, Private} = lists:partition(fun(#{package := Name}) -> lists:any(fun(List) -> lists_package(List, Name) end, Lists) end, Edits),
+    offer_edits(Private, fun() -> confirm("Always publish to this organization, and never publicly?", Options) end),
+    [offer_fork(Edit, Organization, Options) || Edit <- Public].
+
+offer_fork(#{file := File, package := Name} = Edit, Organization, Options) ->
+    print("~n~ts is a public package, and ~ts has its name.", [Name, File]),
+    is_attended(Options) orelse print("It was not made private. For a private fork, run the setup on a laptop without --yes.", []),
+    is_attended(Options) andalso is_yes(ask(format("Is this library a private fork of ~ts? [y/N]", [Name]))) andalso
+        begin
+            offer_edits([Edit], fun() -> true end),
+            print("Before its first release, an administrator of the hub must run:~n~n  hexhub package allow ~ts/~ts~n", [Organization, Name])
+        end.
 
 %% Returns the edits that were not applied.
-offer_edits(Edits, Question, Options) ->
-    [print("~n~ts needs:~n~n~ts", [File, re:replace(string:trim(Lines), "(?m)^(?=.)", "  ", [global])])
-     || #{file := File, lines := Lines} <- Edits],
-    Automatic = [Edit || #{content := Content} = Edit <- Edits, Content /= manual],
-    Applied = [Edit || Automatic /= [], confirm(Question, Options), Edit <- Automatic],
-    Updated = lists:uniq([File || #{file := File} <- Applied]),
-    Created = [File || File <- Updated, not filelib:is_regular(File)],
-    [write(File, with_line_endings(read(File), Content)) || #{file := File, content := Content} <- Applied],
-    [print("~ts ~ts.", [case lists:member(File, Created) of true -> "Created"; false -> "Updated" end, File]) || File <- Updated],
-    [print("~ts still needs: ~ts", [File, re:replace(Lines, "\\A(?:[#%].*\\n)+", "")])
-     || #{file := File, lines := Lines} <- Edits -- Applied, lists:member(File, Updated)],
-    [print("~ts was not changed. Add its lines yourself.", [File])
-     || File <- lists:uniq([File || #{file := File, kind := Kind} <- Edits, Kind /= organization]) -- Updated],
-    [print("Without this option in ~ts, mix hex.publish publishes the package publicly.", [File])
-     || #{file := File, kind := organization} <- Edits -- Applied],
+offer_edits(Edits, Confirm) ->
+    describe_edits(Edits),
+    Automatic = [Edit || Edit <- Edits, is_automatic(Edit)],
+    Applied = [Edit || Automatic /= [], Confirm(), Edit <- Automatic],
+    apply_edits(Applied),
+    [case Kind of
+         organization -> print("Without this option in ~ts, mix hex.publish publishes the package publicly, "
+                               "or fails if the hub does not allow that.", [File]);
+         _ -> print("~ts was not changed. Add its lines yourself.", [File])
+     end || #{file := File, kind := Kind} <- Edits -- Applied],
     Edits -- Applied.
+
+describe_edits(Edits) ->
+    [print("~n~ts ~ts:~n~n~ts", [lists:join(", ", Files), case Files of [_] -> "needs"; _ -> "need" end,
+                                 re:replace(string:trim(Lines), "(?m)^(?=.)", "  ", [global])])
+     || Lines <- lists:uniq([Each || #{lines := Each} <- Edits]),
+        Files <- [[File || #{file := File, lines := Each} <- Edits, Each == Lines]]].
+
+apply_edits(Edits) ->
+    [print("~ts ~ts.", [apply_edit(File, Content), File]) || #{file := File, content := Content} <- Edits].
+
+apply_edit(File, deleted) ->
+    delete(File),
+    file:del_dir(filename:dirname(File)),
+    "Deleted";
+apply_edit(File, Content) ->
+    Action = case filelib:is_regular(File) of true -> "Updated"; false -> "Created" end,
+    write(File, with_line_endings(read(File), Content)),
+    Action.
+
+is_automatic(#{content := Content}) ->
+    Content /= manual.
 
 with_line_endings(Original, Content) ->
     case matches(Original, "\r\n") of
@@ -77,25 +105,32 @@ edit(Kind, File, Lines, Content) ->
 
 %%% mix. mix_edits.exs checks and formats each edit.
 
-mix_edits([], _, _, _) ->
-    [];
-mix_edits(Projects, Names, Dir, Profile) ->
-    Selectors = [{Project, Edit} || Project <- lists:uniq(fun(#{selector := File}) -> File end, Projects),
-                                    Edit <- mix_selector_edits(Project)],
-    Options = [{Project, mix_options(Project, Names)} || Project <- Projects],
-    Requests =
-        [{selector, utf8(File), utf8(Config), [iolist_to_binary(Text) || Text <- Candidates]}
-         || {#{file := File, selector := Config}, #{content := Candidates}} <- Selectors] ++
-        [{options, utf8(File), [{Keys, utf8(Code), utf8(purpose(hd(Keys)))} || {_, Keys, Code} <- List]}
-         || {#{file := File}, List} <- Options],
-    {Contents, Sources} = lists:split(length(Selectors), plan_mix_edits(Requests, Dir, Profile)),
-    Edits = [Edit#{content := Content} || {{_, Edit}, Content} <- lists:zip(Selectors, Contents)],
-    %% Without a selector, `api_url` would apply to the user's hex.pm sign-in.
-    Edits ++ [option_edit(File, Option, Source)
-              || [Edit || #{kind := required, content := manual} = Edit <- Edits] == [],
-                 {{#{file := File}, List}, Steps} <- lists:zip(Options, Sources),
-                 {Option, Source} <- lists:zip(List, Steps), Source /= unneeded].
+%% Until it is checked, the content is a list of candidates.
+mix_edits(#{file := File, selector := Selector} = Project) ->
+    Block = embedded("selector.exs"),
+    IsFormer = has_former_selector(Selector),
+    Kind = case {has_selector(Project), IsFormer} of {false, _} -> required; {_, true} -> conversion; _ -> recommended end,
+    Own = [edit(Kind, File, Block, [[trim_end(read(File)), "\n\n", Block]]) || not has_block(Project)],
+    %% A file that returns a keyword list must end with it.
+    Shared = [edit(case IsFormer of true -> conversion; false -> recommended end, Config, Block,
+                   above_imports(Current, Block) ++ [[Current, "\n\n", Block], [Block, "\n", Current, "\n"]])
+              || Config <- shared_config(Project), not selects_any_hub(Config), Current <- [trim_end(read(Config))]],
+    %% A job cannot commit optional lines, and may check that its checkout is unchanged.
+    [Edit || Kind == required orelse not is_ci(), Edit <- Own ++ Shared].
 
+check_mix_edits(Planned, Dir, Profile) ->
+    Requests = [{case File of Own -> project; _ -> config end, utf8(Own), utf8(File), [iolist_to_binary(Text) || Text <- Candidates]}
+                || {#{file := Own}, #{file := File, content := Candidates}} <- Planned],
+    [Edit#{content := Content} || {{_, Edit}, Content} <- lists:zip(Planned, plan_mix_edits(Requests, Dir, Profile))].
+
+organization_edits(Files, Organization, Dir, Profile) ->
+    Lines = ["# Prevents a public release. Merge it with any other package: option.\npackage: [organization: \"", Organization, "\"],"],
+    Results = plan_mix_edits([{organization, utf8(File), Organization} || File <- Files], Dir, Profile),
+    [(edit(organization, File, Lines, case Organization of <<"ORGANIZATION">> -> manual; _ -> Content end))#{package => Name}
+     || {File, {Name, Content}} <- lists:zip(Files, Results)].
+
+plan_mix_edits([], _, _) ->
+    [];
 plan_mix_edits(Requests, Dir, Profile) ->
     Elixir = os:find_executable("elixir"),
     Elixir /= false orelse fail("The profile was saved, but elixir is not in PATH. Install it, and run the setup again.", []),
@@ -106,17 +141,6 @@ plan_mix_edits(Requests, Dir, Profile) ->
             Result -> binary_to_term(Result)
         end
     end).
-
-%% Until it is planned, the content is a list of candidates.
-mix_selector_edits(#{selector := File} = Project) ->
-    Selector = embedded("selector.exs"),
-    Current = case read(File) of <<>> -> "import Config"; Text -> trim_end(Text) end,
-    case has_selector(Project) of
-        %% A file that returns a keyword list must end with it.
-        false -> [edit(required, File, Selector,
-                       above_imports(Current, Selector) ++ [[Current, "\n\n", Selector], [Selector, "\n", Current, "\n"]])];
-        true -> [upgrade_selector(File, Selector) || has_old_selector(Project)]
-    end.
 
 %% Phoenix's comment says that import_config must remain at the bottom. The selector goes above the
 %% top-level statement that calls it, and above that statement's comment.
@@ -129,53 +153,6 @@ above_imports(Current, Selector) ->
         %% In a heredoc or an unindented block, the selector would not run.
         length(binary:matches(Above, <<"\"\"\"">>)) rem 2 == 0,
         length(re:split(Above, "(?m)^[^#\\s].*\\bdo\\s*$")) =< length(re:split(Above, "(?m)^end\\b"))].
-
-%% Only the differing lines change, because a formatter may have wrapped or moved the others.
-%% They also retain a former host name, which is the only one that a teammate's profile may have.
-upgrade_selector(File, Selector) ->
-    [Variable, Off, Tasks, Marker] =
-        [string:trim(Line) || Line <- string:lexemes(Selector, "\n"), matches(Line, "no_api|System.argv|:hub_selected")],
-    Raise = "true ->\\s+Mix.raise\\(\\s*\"Set up this machine",
-    Since060 = {["\\n\\s*\\n(cond do\\s+)System.get_env\\(\"HUB_PROFILE\"\\) == \"off\" ->\\s+:ok((?s).*?)(?=", Raise, ")"],
-                ["\n", Variable, "\n\n\\1", Off, "\\2", Tasks, "\n  "], [Variable, Off, Tasks]},
-    Since070 = {[Raise, "[^\"]*\"\\s*\\)\\s+end\\b.*"], ["&\n\n", Marker], [Marker]},
-    Changes = [Since060 || exposes_sign_in(File)] ++ [Since070 || not has_marker(File)],
-    Source = re:replace(read(File), "\r\n", "\n", [global]),
-    Upgraded = lists:foldl(fun({Pattern, New, _}, Text) -> re:replace(Text, Pattern, New) end, Source, Changes),
-    Lines = [Line || {_, _, Added} <- Changes, Line <- Added],
-    edit(recommended, File, lists:join("\n", ["# In the selector, as on " ?PUBLIC_URL "/setup" | Lines]),
-         [Upgraded || lists:all(fun({Pattern, _, _}) -> matches(Source, Pattern) end, Changes)]).
-
-mix_options(#{file := File, selector := Selector}, Names) ->
-    Organization = case Names of [Name] -> [Name]; [] -> []; _ -> ["ORGANIZATION"] end,
-    Guard = string:replace(string:trim(embedded("guard.exs")), ?PUBLIC_URL, project_url()),
-    [{required, [hex, api_url], "\"" ?PUBLIC_URL "/api\""} || not pins_api_url(File)] ++
-        [{recommended, [aliases, hexhub], string:replace(Guard, "config/config.exs", committed_name(Selector))}] ++
-        [{organization, [package, organization], ["\"", Each, "\""]} || Each <- Organization].
-
-%% In an umbrella's child, the shared file has an absolute path.
-committed_name(File) ->
-    case filename:pathtype(File) of
-        absolute -> path(filename:basename(filename:dirname(File)), filename:basename(File));
-        _ -> File
-    end.
-
-guarded_tasks() ->
-    string:lexemes("@GUARDED_TASKS@", " ").
-
-purpose(hex) -> "Prevents publishing to hex.pm";
-purpose(aliases) -> "Loads the HexHub selector for editors, and stops without it";
-purpose(package) -> "Prevents a public release".
-
-option_edit(File, {Kind, [Section, Key], Code}, Source) ->
-    Entry = format("~p: ~ts", [Key, Code]),
-    Aliases = [Entry | [["\"", Task, "\": [\"hexhub\", \"", Task, "\"]"] || Task <- guarded_tasks()]],
-    Value = case Section of
-                aliases -> ["\n  ", re:replace(utf8(lists:join(",\n", Aliases)), "\n(?=.)", "\n  ", [global]), "\n"];
-                _ -> utf8(Entry)
-            end,
-    Lines = [format("# ~ts. Merge it with any other ~p: option.~n~p: [", [purpose(Section), Section, Section]), Value, "],"],
-    edit(Kind, File, Lines, case matches(utf8(Code), "\"ORGANIZATION\"") of true -> manual; false -> Source end).
 
 %%% rebar3
 

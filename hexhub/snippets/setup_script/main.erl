@@ -29,7 +29,8 @@ Options:
   --dir DIR     Store the profile in DIR. Select it with DIR/env.sh.
   --no-install  Do not install Hex or rebar3.
   --no-check    Do not end the setup with a request by mix or rebar3.
-  --yes         Accept every offered change.").
+  --yes         Accept every offered change. It never converts a project's former lines,
+                and never declares a library a private fork.").
 
 main(Arguments) ->
     _ = io:setopts([{encoding, file:native_name_encoding()}]),
@@ -68,6 +69,7 @@ interpreter(Functions) ->
     end.
 
 start(Arguments) ->
+    put(script, filename:absname(escript:script_name())),
     {Words, Options} = parse_arguments(Arguments, [], #{}),
     command(Words, profile_directory(Options), Options).
 
@@ -120,30 +122,47 @@ setup(Arguments, Dir, Options) ->
     offer_rebar3_authorities(Dir, New, Options),
     report_old_setup(Dir),
     %% A job may not be able to load its project yet, so only its profile is checked.
-    Projects = [Project || is_laptop(Dir, Options), Project <- projects()],
-    Before = file_contents(Projects),
+    Folders = [Folder || is_laptop(Dir, Options), Folder <- choose_directories(Dir, Options)],
+    Before = file_contents(Folders),
     case is_laptop(Dir, Options) of
-        true -> offer_selectors(Projects, Names, Dir, New, Options);
+        true -> offer_selectors(Folders, Names, Dir, New, Options);
         false -> [warn("~ts", [Problem]) || Problem <- other_hub_problems(active_selectors(default_projects()))]
     end,
-    is_laptop(Dir, Options) andalso describe_nested_projects(Projects, Dir),
+    is_laptop(Dir, Options) andalso describe_nested_projects(Dir),
+    [warn("~ts", [about(Folder, Warning)]) || {Folder, Warning} <- in_each(Folders, fun(Projects) -> unpacked_warnings(Projects) end)],
+    FindProblems = fun(Projects) -> project_problems(Projects, Dir, New) ++ unlisted_organization_problems(Projects, New) end,
     Result =
-        case project_problems(Projects, Dir, New) ++ unlisted_organization_problems(Projects, New) of
-            [] -> check_new_profile(Projects, Dir, New, Options);
-            Problems -> {failed, lists:join("\n", Problems)}
+        case in_each(Folders, FindProblems) of
+            [] when Folders == [] -> check_new_profile([], Dir, New, Options);
+            [] -> check_directories(Folders, Dir, New, Options);
+            Problems -> {failed, lists:join("\n", [about(Folder, Problem) || {Folder, Problem} <- Problems])}
         end,
     case Result of
         ok -> print("Setup succeeded. To check it later: ~ts status", [saved_command(Dir)]);
         {unchecked, Reason} -> warn("The profile was saved, but no fetch was checked: ~ts.", [Reason]);
         {failed, Failure} ->
-            describe_commit(Projects, Before),
+            describe_commit(Folders, Before),
             fail("The profile was saved, but the setup is incomplete. ~ts", [Failure])
     end,
-    describe_commit(Projects, Before),
+    describe_commit(Folders, Before),
     is_laptop(Dir, Options) orelse select_for_machine(Dir, New, Options).
 
 is_laptop(Dir, Options) ->
     Dir == default_directory() andalso not is_map_key("--machine", Options).
+
+%% Stops at the first failure, which the other projects would usually repeat.
+check_directories(Folders, Dir, Profile, Options) ->
+    lists:foldl(fun
+        (_, {failed, _} = Failure) ->
+            Failure;
+        (Folder, Earlier) ->
+            Folders == ["."] orelse print("Checking ~ts", [Folder]),
+            case in_directory(Folder, fun() -> check_new_profile(projects(), Dir, Profile, Options) end) of
+                ok -> Earlier;
+                {failed, Message} -> {failed, about(Folder, Message)};
+                Unchecked -> Unchecked
+            end
+    end, ok, Folders).
 
 %% Only the tool can show that the hub's CA is in the system's store, but not in its own list.
 check_new_profile(Projects, Dir, Profile, Options) ->
@@ -196,7 +215,7 @@ status(Dir) ->
     Found = projects(),
     Projects = [Project || not selects_other_hub(Found), Project <- Found],
     describe_selection(Projects, Dir),
-    describe_nested_projects(Projects, Dir),
+    describe_nested_projects(Dir),
     Local = profile_problems(Dir, Profile) ++ other_hub_problems(active_selectors(Found)) ++
         project_problems(Projects, Dir, Profile),
     Online =

@@ -1,122 +1,88 @@
 # Plans the edits of mix projects, and writes no project file. It evaluates each file before and
 # after an edit, and rejects an edit that changes anything else.
 defmodule HexHub.Edits do
-  @guarded_tasks ~w(@GUARDED_TASKS@)a
-
-  def plan({:selector, project, file, candidates}) do
-    original = with {:ok, text} <- File.read(file), do: text, else: (_ -> "import Config\n")
-    path = Path.expand(file)
+  def plan({:config, project, file, candidates}) do
+    {original, path} = {File.read!(file), Path.expand(file)}
 
     in_project(project, fn ->
       attempt(fn -> load_project(File.read!("mix.exs")) end)
       load = &Config.Reader.eval!(path, &1, env: Mix.env(), target: Mix.target())
-
-      candidates
-      |> Stream.map(&format_like(original, &1, path))
-      |> Enum.find(:manual, &preserves?(load, original, &1, fn config -> config end))
+      choose(candidates, original, path, load)
     end)
   end
 
-  # Returns the source after each option, which includes the earlier ones.
-  def plan({:options, project, options}) do
-    in_project(project, fn ->
-      {results, _} =
-        Enum.map_reduce(options, File.read!("mix.exs"), fn option, source ->
-          result = with :error <- attempt(fn -> add_option(source, option) end), do: :manual
-          {result, if(is_binary(result), do: result, else: source)}
-        end)
+  def plan({:project, project, _, candidates}) do
+    load = &without_former_options(load_project(&1))
+    in_project(project, fn -> choose(candidates, File.read!("mix.exs"), "mix.exs", load) end)
+  end
 
-      results
+  # Returns the name and the new source of a library that has no organization.
+  def plan({:organization, project, organization}) do
+    in_project(project, fn ->
+      source = File.read!("mix.exs")
+
+      with [_ | _] = config <- attempt(fn -> load_project(source) end),
+           package when package != nil <- config[:package],
+           nil <- package[:organization] do
+        edited =
+          with :error <- attempt(fn -> add_organization(source, organization) end), do: :manual
+
+        {to_string(package[:name] || config[:app]), edited}
+      else
+        _ -> :unneeded
+      end
     end)
   end
 
   defp in_project(file, function), do: File.cd!(Path.dirname(file), function)
 
-  # The aliases are one edit, because the others fail without the first.
-  defp add_option(source, {[:aliases, :hexhub] = keys, code, purpose}) do
-    current = format_like(source, without_released_step(source), "mix.exs")
-    aliases = load_project(current)[:aliases] || []
-    edited = List.foldr(@guarded_tasks, current, &guard_task(&2, &1, aliases[&1]))
-
-    cond do
-      aliases[:hexhub] == nil -> try_option(edited, {keys, code, purpose}, & &1)
-      edited == source -> :unneeded
-      true -> edited
-    end
+  defp choose(candidates, original, file, load) do
+    candidates
+    |> Stream.map(&format_like(original, &1, file))
+    |> Enum.find(:manual, &preserves?(load, original, &1, fn settings -> settings end))
   end
 
-  defp add_option(source, {[section, key], code, _} = option) do
-    config = load_project(source)
-    {value, _} = Code.eval_string(code)
-    current = config[section][key]
+  # Up to 0.11.0, the first steps of `deps.get` loaded the configuration.
+  defp without_former_options(config) do
+    loads? = &(is_function(&1) or &1 == "loadconfig")
 
-    cond do
-      section == :package and (config[:package] == nil or current != nil) -> :unneeded
-      current == value -> :unneeded
-      current == nil -> try_option(source, option, value)
-      true -> :manual
-    end
+    aliases =
+      for {task, steps} <- Keyword.delete(config[:aliases] || [], :hexhub),
+          steps = List.wrap(steps) -- ["hexhub"],
+          steps = if(task == :"deps.get", do: Enum.drop_while(steps, loads?), else: steps),
+          steps != ["#{task}"],
+          do: {task, steps}
+
+    Keyword.merge(config, aliases: aliases, hex: Keyword.delete(config[:hex] || [], :api_url))
   end
 
-  defp guard_task(source, _, ["hexhub" | _]), do: source
-
-  defp guard_task(source, task, steps) do
-    code = if steps, do: ~s("hexhub"), else: ~s(["hexhub", "#{task}"])
-    try_option(source, {[:aliases, task], code, nil}, ["hexhub" | steps || ["#{task}"]])
-  end
-
-  # Up to 0.11.0, `deps.get` loaded the configuration itself.
-  defp without_released_step(source) do
-    step = ~S/fn _ ->\s+Process.get\(:hub_selected\)\s+\|\|\s+Mix.Task.run\("loadconfig"\)\s+end/
-
-    source
-    |> String.replace(~r/("deps\.get":\s*\[)(?:\s*(?:"loadconfig"|#{step}),\s*)+/, "\\1")
-    |> String.replace(~r/^[ \t]*# Makes editors fetch from the hub\.\r?\n/m, "")
-  end
-
-  defp try_option(source, {[section, key], _, _} = option, value) do
+  defp add_organization(source, name) do
     encoder = &{:ok, {:literal, &2, [&1]}}
     tree = Code.string_to_quoted!(source, columns: true, literal_encoder: encoder)
-    edited = format_like(source, insert(source, tree, {:project, [], []}, option), "mix.exs")
-    expect = &Keyword.put(&1, section, put_in(&1[section] || [], [key], value))
+    {:literal, _, [options]} = find_list({:project, [], []}, tree)
+    [package | _] = for {{:literal, _, [:package]}, value} <- options, do: value
+    inserted = insert(source, find_list(package, tree), "organization: #{inspect(name)}")
+    edited = format_like(source, inserted, "mix.exs")
+    expect = &put_in(&1, [:package, :organization], name)
     if preserves?(&load_project/1, source, edited, expect), do: edited, else: :manual
   end
 
-  # Inserts `code` at the start of the innermost list or map that exists along `keys`.
-  defp insert(source, tree, expression, {keys, code, purpose}) do
-    {:literal, position, [elements]} = find_list(expression, tree)
+  # Inserts an entry at the start of a list or map.
+  defp insert(source, {:literal, position, [elements]}, entry) do
+    {above, [line | below]} = Enum.split(String.split(source, "\n"), position[:line] - 1)
+    # Depending on Elixir's version, a map's column is that of `%` or of `{`.
+    offset = if String.at(line, position[:column] - 1) == "%", do: 1, else: 0
+    {left, right} = String.split_at(line, position[:column] + offset)
+    rest = Enum.join([right | below], "\n")
+    [space] = Regex.run(~r/\A\s*/, rest)
+    comma = if space == "", do: ", ", else: ","
+    [indent] = Regex.run(~r/\A\s*/, line)
+    comment = "# Prevents a public release."
+    lines = if space =~ "\n", do: [left <> space <> comment], else: [indent <> comment, left]
 
-    case for {{:literal, _, [key]}, value} <- elements, key == List.first(keys), do: value do
-      [value | _] ->
-        insert(source, tree, value, {tl(keys), code, purpose})
-
-      [] ->
-        {above, [line | below]} = Enum.split(String.split(source, "\n"), position[:line] - 1)
-        # Depending on Elixir's version, a map's column is that of `%` or of `{`.
-        offset = if String.at(line, position[:column] - 1) == "%", do: 1, else: 0
-        {left, right} = String.split_at(line, position[:column] + offset)
-        rest = Enum.join([right | below], "\n")
-        [space] = Regex.run(~r/\A\s*/, rest)
-        comma = if space == "", do: ", ", else: ","
-        [indent] = Regex.run(~r/\A\s*/, line)
-        entry = String.replace(entry(keys, code), ~r/\n(?=.)/, "\n#{indent}  ")
-
-        lines =
-          cond do
-            purpose == nil -> [left]
-            space =~ "\n" -> ["#{left}#{space}# #{purpose}."]
-            true -> ["#{indent}# #{purpose}.", left]
-          end
-
-        Enum.join(above ++ lines, "\n") <>
-          space <> entry <> if(elements == [], do: "", else: comma) <> rest
-    end
+    Enum.join(above ++ lines, "\n") <>
+      space <> entry <> if(elements == [], do: "", else: comma) <> rest
   end
-
-  defp entry([], code), do: code
-  defp entry([key], code), do: "#{String.trim_leading(inspect(key), ":")}: #{code}"
-  defp entry([:aliases, key], code), do: "aliases: [\n  #{entry([key], code)}\n]"
-  defp entry([key | rest], code), do: entry([key], "[#{entry(rest, code)}]")
 
   defp find_list({:literal, _, [elements]} = list, _) when is_list(elements), do: list
   defp find_list({:%{}, position, elements}, _), do: {:literal, position, [elements]}

@@ -69,7 +69,7 @@ write_profile(Dir, Old, New) ->
     maps:get(public_key, Old) == ?PUBLIC_KEY orelse
         [delete(path(Dir, Cache)) || Cache <- ["cache/hex" | filelib:wildcard("cache*", Dir) -- maps:get(restored, New)]],
     write_terms(path(Dir, ?STATE), [New]),
-    write(path(Dir, "hexhub-setup"), read(escript:script_name())),
+    write(path(Dir, "hexhub-setup"), read(get(script))),
     write_terms(path(Dir, "hex.config"), Hex),
     write_bundles(Dir, New),
     write(path(Dir, ?REBAR3_CONFIG "rebar.config.script"), embedded("rebar.config.script")),

@@ -14,14 +14,14 @@ projects() ->
 
 %% The usual selectors, for a command that must not load the project.
 default_projects() ->
-    [#{selector => File} || File <- ["config/config.exs", "rebar.config.script"], filelib:is_regular(File)].
+    [#{selector => File} || File <- ["mix.exs", "config/config.exs", "rebar.config.script"], filelib:is_regular(File)].
 
 mix_children() ->
     Dir = hd(literal_option("mix.exs", "apps_path") ++ ["apps"]),
     filelib:wildcard(Dir ++ "/*/mix.exs").
 
 rebar3_children(Root) ->
-    Patterns = proplists:get_value(project_app_dirs, terms(Root), ["apps/*", "lib/*"]),
+    Patterns = proplists:get_value(project_app_dirs, terms_or_empty(Root), ["apps/*", "lib/*"]),
     [File || Pattern <- Patterns -- ["."], File <- filelib:wildcard(Pattern ++ "/rebar.config")].
 
 %% The configuration files that a build of this project reads.
@@ -32,18 +32,32 @@ build_files(#{tool := Tool, file := File}) ->
         {_, false} -> [File]
     end.
 
-%% Other tools have a config_path option too, so only a generated umbrella child's is taken literally.
+%% `selector` is the file that selects a hub, or should. `former` has the files with former lines,
+%% except a configuration that belongs to another directory.
 mix_project(File) ->
+    Configs = [beside(File, Path) || Path <- fixed_config_path(File)],
+    IsOwn = fun(Config) -> lists:prefix(filename:split(beside(File, "mix.exs")) -- ["mix.exs"], filename:split(Config)) end,
+    #{tool => mix, file => File, configs => Configs,
+      selector => hd([Each || Each <- [File | Configs], selects_any_hub(Each)] ++ [File]),
+      former => [File || pins_api_url(File) orelse matches(code(File), ":hub_selected\\b")] ++
+                    [Config || Config <- Configs, filename:pathtype(Config) == relative, IsOwn(Config), has_former_selector(Config)]}.
+
+%% A selector in the configuration counts only if every environment reads that file. Other tools have
+%% a config_path option too, so only a generated umbrella child's is taken literally.
+fixed_config_path(File) ->
     Generated = "\\bdef project do\\s*\\[(?:[^][]|\\[[^][]*\\])*\\bconfig_path: \"../../config/config.exs\","
                 "(?:[^][]|(\\[(?:[^][]|(?1))*\\]))*\\]\\s*end\\b",
-    MaySetPath = "\\bconfig_path\\b|\\bCode\\.(eval|require|compile|load)_",
-    {Path, IsFixed} =
-        case {matches(code(File), Generated), matches(code(File), MaySetPath)} of
-            {true, _} -> {"../../config/config.exs", true};
-            {_, false} -> {"config/config.exs", true};
-            {_, true} -> computed_config_path(File)
-        end,
-    #{tool => mix, file => File, selector => beside(File, Path), is_fixed => IsFixed}.
+    MaySetPath = "\\bconfig_path\\b|\\bCode\\.(eval|require|compile|load)_(?!file\\(profile\\))",
+    case {matches(code(File), Generated), matches(code(File), MaySetPath)} of
+        {true, _} -> ["../../config/config.exs"];
+        {_, false} -> ["config/config.exs"];
+        %% Only a project with the former lines is loaded for this.
+        {_, true} -> [Path || matches(code(File), "\\bapi_url:\\s*\""), {Path, true} <- [computed_config_path(File)]]
+    end.
+
+%% `mix new` gives this file to an umbrella's new child, which has no block yet.
+shared_config(#{file := File}) ->
+    [Config || matches(code(File), "\\bapps_path:"), Config <- [beside(File, "config/config.exs")], filelib:is_regular(Config)].
 
 literal_option(File, Name) ->
     case re:run(code(File), ["\\b", Name, ":\\s*\"([^\"#]+)\"\\s*[],#]"], [global, {capture, [1], binary}]) of
@@ -53,19 +67,12 @@ literal_option(File, Name) ->
 
 %% This loads mix.exs, but neither its configuration nor Hex.
 computed_config_path(File) ->
-    Output = [capture([Elixir, "-e", embedded("config_path.exs"), "--", filename:dirname(File)], [])
+    Output = [capture([Elixir, "-e", embedded("config_path.exs"), "--", filename:dirname(File)], [{"HUB_PROFILE", "off"}])
               || [_ | _] = Elixir <- [os:find_executable("elixir")]],
     case re:run(Output, "fixed=(\\w+) config_path=([\\w+/=]+)\\s*$", [{capture, [1, 2], binary}]) of
         {match, [Fixed, Path]} -> {from_native(base64:decode(Path)), Fixed == <<"true">>};
         nomatch -> fail("Cannot determine the config_path of ~ts. Check that mix can load this project.", [File])
     end.
-
-%% Mix has no list of environments, so their files cannot all be found.
-variable_path_problems(Projects) ->
-    [format("The config_path of ~ts may depend on the environment, and a file without the selector would use hex.pm. "
-            "Make its project function return a literal path first, such as [config_path: \"config/config.exs\"] ++ (...). "
-            "Call import_config in that file for any others, and run the setup again.", [File])
-     || #{file := File, is_fixed := false} <- Projects].
 
 %% Resolves a path in a project's file, so that the children of an umbrella name a shared file alike.
 beside(File, Path) ->
@@ -81,31 +88,37 @@ beside(File, Path) ->
     end.
 
 has_selector(#{selector := File}) ->
-    lists:any(fun(Name) -> matches(code(File), ["\\Q.hexhub/", Name, "/select.\\E"]) end, hub_names()).
+    names_hub(code(File)).
 
-has_old_selector(#{selector := File}) ->
-    exposes_sign_in(File) orelse not has_marker(File).
+names_hub(Source) ->
+    lists:any(fun(Name) -> matches(Source, ["\\Q.hexhub/", Name, "/select.\\E"]) end, hub_names()).
 
-%% The selector sets it, so that the `hexhub` alias knows that it ran.
-has_marker(File) ->
-    matches(code(File), ":hub_selected\\b").
+selects_any_hub(File) ->
+    filelib:is_regular(File) andalso matches(code(File), "\\.hexhub/.+/select\\.").
 
-%% With HUB_PROFILE=off, the selector of 0.6.0 lets `api_url` apply to the user's hex.pm sign-in.
-exposes_sign_in(File) ->
-    matches(code(File), "\"HUB_PROFILE\"\\) == \"off\" ->\\s+:ok").
+has_block(#{file := File}) ->
+    names_hub(code(File)).
+
+has_former_selector(File) ->
+    selects_any_hub(File) andalso matches(code(File), "\\bhub_profile =").
+
+%% Whether the setup has no selector to add or convert.
+is_current(#{tool := mix, selector := Selector, former := Former} = Project) ->
+    has_selector(Project) andalso filename:basename(Selector) == "mix.exs" andalso Former == [];
+is_current(Project) ->
+    has_selector(Project).
 
 pins_api_url(File) ->
     lists:any(fun(Url) -> matches(code(File), ["api_url:\\s*\"\\Q", Url, "/api\\E"]) end, hub_urls()).
 
-%% A Docker build may have copied only mix.exs so far.
+%% The URL that the block or the former lines name. A Docker build may have copied only mix.exs so far.
 project_url() ->
-    hd([Url || {File, Path} <- [{"config/config.exs", "/repo"}, {"mix.exs", "/api"}], filelib:is_regular(File),
-               Url <- hub_urls(), matches(code(File), ["\\Q\"", Url, Path, "\"\\E"])] ++ [?PUBLIC_URL]).
+    Forms = [{"mix.exs", "hub = ", ""}, {"config/config.exs", "", "/repo"}, {"mix.exs", "", "/api"}],
+    hd([Url || {File, Prefix, Path} <- Forms, filelib:is_regular(File),
+               Url <- hub_urls(), matches(code(File), ["\\Q", Prefix, "\"", Url, Path, "\"\\E"])] ++ [?PUBLIC_URL]).
 
 selects_other_hub(Projects) ->
-    lists:any(fun(#{selector := File} = Project) ->
-        matches(code(File), "\\.hexhub/.+/select\\.") andalso not has_selector(Project)
-    end, Projects).
+    lists:any(fun(#{selector := File} = Project) -> selects_any_hub(File) andalso not has_selector(Project) end, Projects).
 
 %% A file's content without its comment lines.
 code(File) ->

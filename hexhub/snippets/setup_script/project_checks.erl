@@ -7,26 +7,45 @@ describe_selection(Projects, Dir) ->
                                      {_, []} -> "nothing in this directory";
                                      {_, Files} -> lists:join(", ", Files)
                                  end]),
-    [Project || #{tool := mix, file := File} = Project <- Selecting,
-                has_old_selector(Project) orelse not matches(code(File), "\\bhexhub:")] == [] orelse
-        warn("This project lacks the current lines for editors and CI. To add them, run: ~ts", [saved_command(Dir)]),
+    Outdated = [File || #{tool := mix, file := File} = Project <- Selecting, not is_current(Project)],
+    %% The aliases of 0.12.0 protect as much as the block.
+    Unprotected = [File || File <- Outdated, not has_block(#{file => File}), not matches(code(File), "\\bhexhub:")],
+    case {Outdated, Unprotected} of
+        {[], _} -> ok;
+        {_, []} -> print("This project has the former selector lines, which still work. To replace them, run: ~ts", [saved_command(Dir)]);
+        _ -> warn("~ts lacks the current lines for editors and CI. To add them, run: ~ts", [hd(Unprotected), saved_command(Dir)])
+    end,
+    [warn("~ts", [Warning]) || Warning <- unpacked_warnings(Selecting)],
     [warn("Git does not track ~ts, so a clone would lack the selector. Run: ~ts", [File, git_add([File])])
      || File <- untracked_selectors(Projects)].
 
-%% `git commit -a` omits them.
+%% A fork that was copied from `deps` has this file.
+unpacked_warnings(Projects) ->
+    [format("Delete ~ts. It marks an unpacked package, in which mix does not stop without a profile.", [Marker])
+     || #{tool := mix, file := File} <- Projects, Marker <- [beside(File, "hex_metadata.config")], filelib:is_regular(Marker)].
+
+%% `git commit -a` omits them. A clone without mix.exs builds nothing.
 untracked_selectors(Projects) ->
-    [File || [_ | _] = Git <- [os:find_executable("git")],
-             File <- lists:usort([Selector || #{selector := Selector} = Project <- Projects, has_selector(Project)]),
-             matches(capture([Git, "ls-files", "-t", "--others", "--", File], []), "(?m)^\\? ")].
+    [File || File <- lists:usort([Selector || #{selector := Selector, file := Own} = Project <- Projects, Selector /= Own, has_selector(Project)]),
+             matches(git(["ls-files", "-t", "--others", "--", File]), "(?m)^\\? ")].
 
 git_add(Files) ->
     ["git add" | [[" ", case matches(utf8(File), "\\A[\\w./-]+\\z") of true -> File; false -> quote(File) end] || File <- Files]].
 
-file_contents(Projects) ->
-    [{File, read(File)} || File <- lists:usort([Each || #{file := Own, selector := Selector} <- Projects, Each <- [Own, Selector]])].
+file_contents(Folders) ->
+    lists:usort([{below(Folder, File), Content} || {Folder, {File, Content}} <- in_each(Folders, fun(Projects) ->
+        [{Each, read(Each)} || Project <- Projects, Each <- files_of(Project)]
+    end)]).
 
-describe_commit(Projects, Before) ->
-    Files = lists:usort([File || {File, _} <- file_contents(Projects) -- Before] ++ untracked_selectors(Projects)),
+%% The files in which the setup may have added lines.
+files_of(#{tool := mix, file := File, configs := Configs} = Project) ->
+    lists:uniq([Each || Each <- Configs ++ shared_config(Project), filelib:is_regular(Each)] ++ [File]);
+files_of(#{selector := Selector} = Project) ->
+    [Selector, maps:get(file, Project, "mix.exs")].
+
+describe_commit(Folders, Before) ->
+    Untracked = [below(Folder, File) || {Folder, File} <- in_each(Folders, fun(Projects) -> untracked_selectors(Projects) end)],
+    Files = lists:usort([File || {File, Content} <- Before, read(File) /= Content] ++ Untracked),
     Files == [] orelse print("~nCommit these files together:~n~n  ~ts~n", [git_add(Files)]).
 
 %% Behind an air gap, the environment selects the profile, and HUB_PROFILE=off skips the selector.
@@ -41,20 +60,6 @@ other_hub_problems(Projects) ->
             [?PUBLIC_URL, describe_removal(Others), ?HUB])
      || Others /= []].
 
-%% They are neither loaded nor edited, because some are public examples. A monorepo's root may be no project.
-describe_nested_projects(Projects, Dir) ->
-    Nested = [filename:dirname(File)
-              || Projects /= [] orelse not same_file(".", home()), not is_machine_wide(Dir),
-                 Top <- filelib:wildcard("*"),
-                 not lists:member(hd(Top), "._"), not lists:member(Top, ["deps", "node_modules", "priv", "test", "tmp"]),
-                 Below <- filelib:wildcard("mix.exs", Top) ++ filelib:wildcard("*/mix.exs", Top), File <- [path(Top, Below)],
-                 [Known || #{file := Known} <- Projects, Known == File] == [],
-                 Config <- [beside(File, hd(literal_option(File, "config_path") ++ ["config/config.exs"]))],
-                 not (filelib:is_regular(Config) andalso has_selector(#{selector => Config}))],
-    Nested == [] orelse
-        print("These nested projects have no selector, so mix uses hex.pm in their directories: ~ts~n"
-              "To change that, run the setup in each.", [lists:join(", ", Nested)]).
-
 project_problems([], _, _) ->
     [];
 project_problems(Projects, Dir, Profile) ->
@@ -67,8 +72,6 @@ project_problems(Projects, Dir, Profile) ->
         [format("~ts sets api_url without a selector, so signing in would replace your hex.pm sign-in. Run: ~ts",
                 [File, saved_command(Dir)])
          || not MachineWide, #{tool := mix, file := File} <- Others, pins_api_url(File)] ++
-        variable_path_problems([Project || not MachineWide, Project <- Projects,
-                                           has_selector(Project) orelse has_private_dependencies(Project, Profile)]) ++
         [Problem || MachineWide orelse Selecting /= [], Problem <- mirror_problems()] ++
         [format("~ts replaces the profile's repositories. Remove the word replace from its repos term.", [File])
          || #{tool := rebar3, file := File} <- Selecting ++ [Other || MachineWide, Other <- Others],

@@ -1,15 +1,18 @@
-# Select the HexHub profile. Set HUB_PROFILE=off for a build that fetches nothing.
-hub_profile = Path.expand("~/.hexhub/@NAME@/select.exs")
-{_, hex_config} = :file.consult(Path.expand("hex.config", System.get_env("HEX_HOME", "~/.hex")))
-hexpm = is_list(hex_config) && (hex_config[:"$hexhub"] || hex_config[:"$repos"]["hexpm"][:url])
-no_api = System.get_env("HEX_API_URL", "https://hub-profile-is-off.invalid")
+# Select the HexHub profile, except in a dependency or with HUB_PROFILE=off.
+with {path, nil} <- {Mix.Project.config()[:deps_path], Mix.Project.config()[:deps_app_path]},
+     true <- path == "deps" or path == Mix.Project.get().project()[:deps_path] do
+  hub = "@PUBLIC_URL@"
+  profile = Path.expand("~/.hexhub/@NAME@/select.exs")
+  {_, hex} = :file.consult(Path.expand("hex.config", System.get_env("HEX_HOME", "~/.hex")))
+  hexpm = is_list(hex) && (hex[:"$hexhub"] || hex[:"$repos"]["hexpm"][:url])
+  local? = List.first(System.argv()) in ~w(local.hex local.rebar help format new)
+  api = &System.put_env("HEX_API_URL", System.get_env("HEX_API_URL", &1))
 
-cond do
-  System.get_env("HUB_PROFILE") == "off" -> System.put_env("HEX_API_URL", no_api)
-  File.exists?(hub_profile) -> Code.eval_file(hub_profile)
-  hexpm == "@PUBLIC_URL@/repo" -> :ok
-  List.first(System.argv()) in ~w(local.hex local.rebar help format) -> :ok
-  true -> Mix.raise("Set up this machine first: @PUBLIC_URL@/setup")
+  cond do
+    System.get_env("HUB_PROFILE") == "off" -> api.("https://hub-profile-is-off.invalid")
+    File.exists?(profile) -> Code.eval_file(profile)
+    hexpm == "#{hub}/repo" or System.get_env("DEPENDABOT") -> api.("#{hub}/api")
+    local? or File.exists?("hex_metadata.config") -> api.("https://no-hub-profile.invalid")
+    true -> Mix.raise("Set up this machine first: #{hub}/setup")
+  end
 end
-
-Process.put(:hub_selected, true)

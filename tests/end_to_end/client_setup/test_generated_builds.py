@@ -10,16 +10,18 @@ from hexhub.snippets import CATALOG, Target, profile_name, render
 from tests.end_to_end.support import workflows
 from tests.end_to_end.support.ci_claims import JOB
 from tests.end_to_end.support.mix import write_project
-from tests.end_to_end.support.setup_lab import fetched, replace_in, running_lab
-from tests.support import setup_page
+from tests.end_to_end.support.setup_lab import fetched, running_lab
+from tests.support import matrix, setup_page
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball
+from tests.upgrade import releases
 
 pytestmark = pytest.mark.subject("setup")
 
 WORKFLOWS = [name for name, each in CATALOG.items() if re.search("workflows|gitlab", each.file)]
 WORKFLOWS.remove("github-docs")  # it needs ExDoc, so the journeys run it
 DEPS = '[{:ex_core, "~> 1.0", organization: "acme"}, {:ex_mirrored, "~> 1.0"}]'
+FORMER = {"0.6.0": releases.V0_6_0, "0.12.0": releases.V0_12_0}
 RUNS = itertools.count()
 
 
@@ -38,12 +40,10 @@ def lab(tmp_path_factory):
 
 def committed_project(lab, folder, version, deps, selector="current"):
     project, url = write_project(folder, "core", version, deps), lab.node.url
-    options, lines = (
-        render(f"mix-{each}", Target(url, "acme")) for each in ("options", "selector")
-    )
-    if selector == "0.6.0":
-        options, lines = re.search("(?m)^hex:.*", options)[0], setup_page.selector_of_0_6_0(url)
-    setup_page.commit_lines(project, options, lines)
+    if selector == "current":
+        setup_page.commit_block(project, render("mix-selector", Target(url, "acme")))
+    else:
+        setup_page.commit_former_lines(project, FORMER[selector], url)
     return project
 
 
@@ -68,7 +68,9 @@ def empty_machine(lab, name):
     return machine
 
 
-@pytest.mark.parametrize("selector", ["current", "0.6.0"])
+@pytest.mark.parametrize(
+    "selector", matrix.cases(["current", *FORMER], routine=["current", "0.6.0"])
+)
 @pytest.mark.parametrize("workflow", WORKFLOWS)
 def test_a_workflow_passes_twice_with_its_cache(lab, tmp_path, workflow, selector):
     text = render(workflow, Target(lab.node.url, "acme"))
@@ -137,11 +139,11 @@ def test_a_phoenix_image_has_the_same_configuration_as_without_the_hub(tmp_path)
         deps = '[{:tuned, "~> 1.0"}, {:ex_mirrored, "~> 1.0", only: :dev}]'
         source = committed_project(lab, tmp_path / "source", "1.0.0", deps)
         imports = 'import Config\nimport_config "prod.exs"\n'
-        replace_in(source / "config/config.exs", "import Config\n", imports)
+        (source / "config").mkdir()
+        (source / "config/config.exs").write_text(imports)
         (source / "config/prod.exs").write_text("import Config\nconfig :tuned, v: 7\n")
         (source / "config/runtime.exs").write_text("import Config\n")
         shutil.copytree(source / "config", plain / "config")
-        (plain / "config/config.exs").write_text(imports)
         for project in (source, plain):
             (project / "mix.lock").write_text("%{}\n")
         edited = (

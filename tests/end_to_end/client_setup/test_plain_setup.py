@@ -56,7 +56,7 @@ def test_a_laptop_uses_the_hub_until_the_setup_is_undone(world, laptop):
 
 def test_a_library_publishes_only_to_the_hub(world, laptop):
     label = "Plain setup, Publish a package"
-    laptop.check_out("library", "", world.block(f"{label}: Prevent"), "")
+    laptop.check_out("library", "", world.block(f"{label}: Prevent"))
     refused = laptop.try_run("mix hex.publish --yes")
     assert (refused.code, f"{HUB}/setup" in refused.text, laptop.requests) == (1, True, [])
 

@@ -95,7 +95,7 @@ def test_the_trial_uses_a_private_package_and_removes_its_profile(tmp_path, shel
     finally:
         machine.run("./scripts/cluster.sh stop")
     assert "Hello, world" in output
-    assert "config/config.exs: the whole file" in output
+    assert re.search(r"mix.exs:\d+: # Select the HexHub profile", output)
     assert "mix deps.unlock --unused" in output
     assert list(machine.home.glob(".hexhub/*")) == []
 

@@ -186,11 +186,23 @@ def test_a_project_with_its_own_loadconfig_alias_is_checked(laptop):
     assert laptop.set_up().count("fetched and verified") == 2
 
 
-def test_the_setup_does_not_mark_a_public_library_as_private(laptop):
+def test_only_an_explicit_answer_makes_a_public_library_a_private_fork(world, laptop):
     laptop.copy_profile("work")
     laptop.add_project("native", "", "")
-    assert "is a public package" in laptop.run(f"{SAVED} --yes --no-install")
-    assert "organization:" not in (laptop.directory / "mix.exs").read_text()
+    for options in ("--yes <<< y", "<<< n"):
+        printed = laptop.run(f"{SAVED} --no-install {options}")
+        assert ("is a public package" in printed, "package allow" in printed) == (True, False)
+        assert "organization:" not in (laptop.directory / "mix.exs").read_text()
+
+    printed = laptop.run(f"{SAVED} --no-install <<< y")
+
+    assert "Is this library a private fork of native?" in printed
+    (command,) = re.findall(r"(?m)^  hexhub (package allow .*)", printed)
+    variables = f"HEX_API_URL=https://{HUB}/api HEX_API_KEY={world.key(HUB, 'api')}"
+    publish = f"mix deps.get && {variables} mix hex.publish package --yes"
+    assert "exists at the upstream" in laptop.try_run(publish).text
+    world.hubs[HUB].command(*command.split())
+    assert "/acme/native" in laptop.run(publish)
 
 
 def test_a_rebar3_organization_that_the_key_lacks_fails(laptop):

@@ -3,13 +3,12 @@
 `Laptop` checks after every command that no hub's credential reached another host.
 """
 
-import re
-
 import pytest
 
 from tests.end_to_end.client_setup.used_laptop import (
     FETCH,
     HUB,
+    MIX_SELECTOR,
     PERSONAL,
     SAVED,
     SECOND,
@@ -21,6 +20,7 @@ from tests.end_to_end.support.setup_lab import replace_in, selector
 from tests.support import setup_page
 from tests.support.packages import mix_project, rebar3_project, tarball
 from tests.support.source_registry import PEM
+from tests.upgrade import releases
 
 pytestmark = pytest.mark.subject("setup")
 
@@ -40,15 +40,11 @@ def laptop(world, tmp_path):
 
 def commit_selectors(laptop):
     """Give the work project the lines on /setup, as a teammate's commit does."""
-    for tool, file in (("mix", "config/config.exs"), ("rebar3", "rebar.config.script")):
-        laptop.write(
-            f"work/{file}",
-            laptop.world.block(f"{tool}, Laptop, Select the hub in a project: Select") + "\n",
-        )
+    script = laptop.world.block("rebar3, Laptop, Select the hub in a project: Select")
+    laptop.write("work/rebar.config.script", script + "\n")
     laptop.write("work/rebar.config", "{deps, [erl_core, erl_open]}.\n" + selector("acme"))
-    pin = laptop.world.block("mix, Laptop, Select the hub in a project: Add").splitlines()[1]
-    if pin not in (laptop.home / "work/mix.exs").read_text():
-        replace_in(laptop.home / "work/mix.exs", "app: :work,", f"app: :work, {pin}")
+    if ".hexhub" not in (laptop.home / "work/mix.exs").read_text():
+        setup_page.commit_block(laptop.home / "work", laptop.world.block(MIX_SELECTOR))
 
 
 def test_the_setup_can_be_repeated_and_undone_without_changing_personal_files(world, laptop):
@@ -83,7 +79,7 @@ def test_the_setup_can_be_repeated_and_undone_without_changing_personal_files(wo
     assert (laptop.profile.exists(), laptop.personal_files()) == (False, personal)
     assert world.accepts(first_key)
     without_script = laptop.run(world.block("mix, Laptop, Undo"))  # as in a second project
-    assert ("config/config.exs" in without_script, "deps.unlock" in without_script) == (True, True)
+    assert ("mix.exs:" in without_script, "deps.unlock" in without_script) == (True, True)
     laptop.assert_stops()
     laptop.run("HUB_PROFILE=off mix loadconfig && HUB_PROFILE=off rebar3 version")
     laptop.enter("client").assert_uses(SECOND)
@@ -178,7 +174,7 @@ def test_a_project_without_a_selector_fails_the_status_and_does_not_publish_to_h
     laptop.enter("open_source").run(f"{SAVED} status")
     status = laptop.enter("work").try_run(f"{SAVED} status")
     assert status.code == 1
-    assert "config/config.exs does not select" in status.text
+    assert "mix.exs does not select" in status.text
     assert "erl_core is a package of acme" in status.text
     assert laptop.fetch("mix")[1] == {}
     assert not any("core" in each.path for each in laptop.requests)
@@ -189,9 +185,7 @@ def test_a_project_without_a_selector_fails_the_status_and_does_not_publish_to_h
     assert laptop.contacted == {HUB}
 
     del laptop.environment["HEX_API_URL"]
-    refused = laptop.try_run("rm -r config && mix hex.publish package --organization acme --yes")
-    assert (refused.code, laptop.requests) == (1, [])
-    assert "lacks the HexHub selector" in refused.text
+    laptop.assert_stopped("rm -r ~/.hexhub && mix hex.publish package --organization acme --yes")
 
 
 def test_limited_keys_build_and_publish(world, laptop):
@@ -244,14 +238,13 @@ def test_a_later_github_step_uses_a_profile_in_another_directory(world, laptop):
 
 def test_a_selector_has_no_effect_in_a_dependency(world, laptop):
     for name, project, tool, file in (
-        ("ex_carrier", mix_project, "mix", "config/config.exs"),
+        ("ex_carrier", mix_project, "mix", "mix.exs"),
         ("erl_carrier", rebar3_project, "rebar3", "rebar.config.script"),
     ):
         lines = world.block(f"{tool}, Laptop, Select the hub in a project: Select") + "\n"
-        body = tarball(
-            name, "1.0.0", project(name, "1.0.0") | {file: lines.encode()}, build_tools=[tool]
-        )
-        world.registry.add(body)
+        files = project(name, "1.0.0")
+        files[file] = files.get(file, b"") + lines.encode()
+        world.registry.add(tarball(name, "1.0.0", files, build_tools=[tool]))
     world.registry.build()
     laptop.add_project("user", '{:ex_carrier, "~> 1.0"}, {:erl_carrier, "~> 1.0"},', "erl_carrier,")
 
@@ -267,9 +260,8 @@ def test_a_redirected_profile_stops_the_build(laptop):
         assert (SAVED in laptop.fetch("mix")[0].text, laptop.requests) == (True, [])
         laptop.run(f"! {SAVED} status && {SAVED} --no-install")
     laptop.assert_uses(HUB, tools=["mix"])
-    replace_in(
-        laptop.directory / "mix.exs", "hex: [", 'hex: [trusted_mirror_url: "https://hex.pm", '
-    )
+    option = 'hex: [trusted_mirror_url: "https://hex.pm"],'
+    replace_in(laptop.directory / "mix.exs", "app: :work,", f"app: :work, {option}")
     assert "Remove trusted_mirror_url" in laptop.fetch("mix")[0].text
 
 
@@ -393,19 +385,19 @@ def test_a_rebar3_umbrella_without_a_root_configuration_gets_a_selector(laptop):
     ],
     ids=["interpolated", "conditional value", "conditional option", "evaluated code"],
 )
-def test_a_config_path_that_depends_on_the_environment_never_passes(laptop, option):
-    options = MIX_APP.replace('"acme"', "@org") + option
-    source = mix_file(options).replace("  def ", '  @org "acme"\n  def ')
-    laptop.write("project/mix.exs", mix_file(MIX_APP))
-    laptop.enter("project").set_up()
-    laptop.write("project/mix.exs", source)
+def test_a_config_path_that_depends_on_the_environment_needs_the_block(laptop, option):
+    """The former selector is in a file that some environments do not read."""
+    pin, former = setup_page.former_lines(releases.V0_6_0, f"https://{HUB}")
+    options = pin + MIX_APP.replace('"acme"', "@org") + option
+    laptop.write("project/mix.exs", mix_file(options).replace("  def ", '  @org "acme"\n  def '))
+    laptop.write("project/config/config.exs", f"import Config\n{former}\n")
+    for name in ("project/config/dev", "project/config/uat", "../config/config"):
+        laptop.write(f"{name}.exs", "import Config\n")
+    laptop.copy_profile()
 
-    for command in ("status", "--yes --no-install"):
-        output = laptop.try_run(f"{SAVED} {command}")
-        assert (output.code, "may depend on the environment" in output.text) == (1, True)
+    output = laptop.enter("project").try_run(f"{SAVED} status")
+    assert (output.code, "mix.exs does not select" in output.text) == (1, True)
 
-    (remedy,) = re.findall(r"such as (.+? \+\+)", output.text)
-    laptop.write("project/mix.exs", source.replace("[app:", f"{remedy} [app:"))
     laptop.run(f"{SAVED} --yes --no-install && {SAVED} status")
     laptop.assert_uses(HUB, "export MIX_ENV=uat", ["mix"])
 

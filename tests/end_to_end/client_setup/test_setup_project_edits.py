@@ -47,7 +47,7 @@ def test_a_language_server_that_started_hex_first_uses_the_profile(node, machine
     machine.run(f"mix new . --app shop && {SETUP} --yes")
     code = """
         Mix.start(); Mix.Local.append_archives(); Mix.Hex.start()
-        Mix.Project.in_project(:shop, ".", fn _ -> Mix.Task.run("loadconfig") end)
+        Mix.Project.in_project(:shop, ".", fn _ -> :ok end)
         IO.puts(Hex.Repo.get_repo("hexpm").url)
     """
     assert f"{node.url}/repo" in machine.run(f"elixir -e '{code}'")

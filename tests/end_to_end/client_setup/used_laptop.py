@@ -33,6 +33,12 @@ STRAY = {
     "HEX_TRUSTED_MIRROR": "https://repo.hex.pm",
     "HEX_CDN": "https://repo.hex.pm",
 }
+MIX_SELECTOR = "mix, Laptop, Select the hub in a project: Select"
+PUBLISH = "mix hex.publish package --organization acme --yes"
+DEPS = '{:ex_core, "~> 1.0", organization: "acme"}, {:ex_open, "~> 1.0"}'
+EDITOR = """elixir -e 'Mix.start(); Mix.Local.append_archives(); {}
+Mix.Project.in_project(:shop, ".", fn _ -> Enum.each(~w(deps.get loadconfig), &Mix.Task.run/1) end)'"""
+COMMIT = "git -c user.name=Mara -c user.email=mara@example.org commit -qm change"
 FETCH = {"mix": "mix deps.get", "rebar3": "rebar3 get-deps"}
 
 
@@ -142,11 +148,9 @@ class World:
         """From 3.28.1, rebar3 rejects the hub's key until the user repeats the setup."""
         return ["mix"] if rebar3.has_root_keys(self.version) else list(FETCH)
 
-    def script_of_0_6_0(self):
+    def released_script(self, release):
         values = f"https://{HUB}", self.hubs[HUB].public_key()
-        code = f"from hexhub.snippets.setup_script import render; print(end=render(*{values!r}))"
-        folder = releases.check_out(releases.V0_6_0)
-        return subprocess.check_output([sys.executable, "-c", code], cwd=folder, text=True)
+        return setup_page.evaluate_in(release, f"setup_script.render(*{values!r})")
 
     def block_of_0_5_0(self, name, host=HUB):
         node = self.hubs[host]
@@ -212,13 +216,13 @@ class Laptop(Machine):
         self.directory = write_project(self.home, name, "1.0.0", f'[{mix} {{:ex_open, "~> 1.0"}}]')
         self.write(f"{name}/rebar.config", f"{{deps, [{erlang} erl_open]}}.\n")
 
-    def check_out(self, name, deps, options=None, selector=None):
-        """Enter a mix project in which a teammate has committed the lines on /setup."""
-        if options is None:
-            label = "mix, Laptop, Select the hub in a project"
-            options, selector = (self.world.block(f"{label}: {each}") for each in ("Add", "Select"))
+    def check_out(self, name, deps, options=None):
+        """Enter a mix project in which a teammate has committed the selector, or else `options`."""
         self.directory = write_project(self.home, name, "1.0.0", f"[{deps}]")
-        setup_page.commit_lines(self.directory, options, selector)
+        if options is None:
+            setup_page.commit_block(self.directory, self.world.block(MIX_SELECTOR))
+        else:
+            setup_page.commit_options(self.directory, options)
 
     def without_stray_variables(self):
         for name in STRAY:
@@ -314,6 +318,18 @@ class Laptop(Machine):
             output, origins = self.fetch(tool)
             assert (output.code, origins, self.requests) == (1, {}, []), output.text
             assert f"https://{HUB}/setup" in output.text
+
+    def assert_fetches(self, script):
+        """The script fetches `DEPS` with mix, and only from the hub."""
+        self.run(f"rm -rf deps mix.lock\n{script}")
+        assert fetched(self, "mix") == {"core": HUB, "open": "hex.pm"}
+        assert self.contacted == {HUB}
+        assert not any(each.contains(PERSONAL) for each in self.requests)
+
+    def assert_stopped(self, script, message=f"https://{HUB}/setup"):
+        output = self.try_run(script)
+        assert (output.code, self.requests) == (1, []), output.text
+        assert message in output.text
 
     def assert_open_source_builds_without_the_hub(self):
         previous = self.directory

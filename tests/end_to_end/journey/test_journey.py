@@ -98,5 +98,5 @@ def test_the_manuals_recipes_serve_an_umbrella(hub, admin):
     key = steps.create_publish_key(admin)
     laptop = umbrella.publish(hub, key)
     umbrella.upload_docs_twice(hub, admin, laptop, key)
-    umbrella.deploy_with_a_buildpack(hub, laptop, key)
+    umbrella.deploy_with_a_buildpack(hub, key)
     umbrella.install_tools(hub, laptop)

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from hexhub.snippets import profile_name
 from tests.deploy.manual import blocks
 from tests.end_to_end.journey import projects
+from tests.support import setup_page
 from tests.support.packages import mix_project, tarball
 from tests.support.polling import until
 
@@ -96,14 +97,14 @@ def upload_docs_twice(hub, page, laptop, key):
     expect(page.locator(".strip")).to_contain_text("Documentation, updated")
 
 
-def deploy_with_a_buildpack(hub, laptop, key):
+def deploy_with_a_buildpack(hub, key):
     """The buildpack has its own HEX_HOME, and the running application lacks the build's home."""
     section = CLIENTS, "Dev containers and buildpacks"
     (script, config), (procfile,) = recipe(hub, *section), recipe(hub, *section, "yaml")
     dyno = hub.machine("dyno", HUB_KEY=key, MIX_ENV="prod")
     files = mix_project("store", "1.0.0", '[{:web, "~> 1.0", repo: "acme"}]')
-    selector = (laptop.directory / "config/config.exs").read_text()
-    projects.write(dyno.directory, files | {"hub-setup.sh": script, "config/config.exs": selector})
+    projects.write(dyno.directory, files | {"hub-setup.sh": script})
+    setup_page.commit_block(dyno.directory, recipe(hub, CLIENTS, "Selector lines", "elixir")[0])
     dyno.environment["HEX_HOME"] = str(dyno.directory / ".hex")
     dyno.run(f"HEX_MIRROR={hub.url} mix local.hex --force")
     dyno.run(f"{config}$hook_pre_fetch_dependencies\nmix deps.get --only prod")

@@ -253,8 +253,8 @@ def test_the_air_gap_recipe_builds_without_the_upstream(lab: Lab, hub: Hub) -> N
     for name in ("mix.exs", "mix.lock"):
         shutil.copy(client.directory / name, isolated.directory)
     selector = render("mix-selector", Target("https://connected.example.com", "acme"))
-    (isolated.directory / "config").mkdir()
-    (isolated.directory / "config/config.exs").write_text(f"import Config\n{selector}\n")
+    with (isolated.directory / "mix.exs").open("a") as file:
+        file.write(f"\n{selector}\n")
     with own_network():
         try:
             started = far.machine.try_run(start)

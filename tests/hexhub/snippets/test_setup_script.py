@@ -8,7 +8,7 @@ import pytest
 from hexhub.snippets import setup_script
 from tests.end_to_end.support import hex_clients, rebar3
 from tests.end_to_end.support.clean import Machine
-from tests.support.setup_page import released_selector
+from tests.support import setup_page
 from tests.upgrade import releases
 
 pytestmark = pytest.mark.release
@@ -18,14 +18,21 @@ SOURCES = Path(setup_script.__file__).parent
 TEST_COMMANDS = """
 command(["projects"], _, _) -> [print("~ts ~ts", [F, S]) || #{file := F, selector := S} <- projects()];
 command(["edit" | Names], Dir, Options) ->
-    offer_selectors(projects(), [], Dir, #{key => nil, organizations => [utf8(N) || N <- Names]}, Options);
+    Profile = #{key => nil, organizations => [utf8(N) || N <- Names]},
+    offer_selectors(choose_directories(Dir, Options), [], Dir, Profile, Options);
 command(["added"], _, _) -> print("~ts", [describe_undo()]);
-command(["nested"], Dir, _) -> describe_nested_projects(projects(), Dir);
+command(["nested"], Dir, _) -> describe_nested_projects(Dir);
 command(["crash", Secret], _, _) -> hex_repositories(#{key => Secret});
 """
-EDIT = "escript ~/script edit acme --yes"
-PIN, ALIAS = f'api_url: "{URL}/api"', '"deps.get": ["hexhub", "deps.get"]'
-RELEASED_STEP = 'fn _ -> Process.get(:hub_selected) || Mix.Task.run("loadconfig") end'
+RELEASED_COMMAND = """
+command(["edit"], Dir, Options) ->
+    offer_selectors(projects(), [], Dir, #{key => nil, organizations => [<<"acme">>]}, Options);
+"""
+FIRST_COMMAND = 'command(["help"]'
+EDIT, ASK = "escript ~/script edit acme --yes", "escript ~/script edit acme"
+BLOCK = setup_script.render_file(setup_script.MIX_SELECTOR, URL)
+COMMIT = "git add -A && git -c user.name=Mara -c user.email=mara@example.org commit -qm change"
+CONVERT = f"git init -q && {COMMIT} && ({ASK} <<< y) && {COMMIT} && {ASK} <<< y"
 REPOS = '{repos, [#{name => <<"hexpm:acme">>}]}'
 
 
@@ -35,9 +42,9 @@ def machine(request, tmp_path):
     path = f"{home / 'bin'}:{rebar3.path_with(request.param)}"
     machine = Machine(tmp_path, tmp_path / "shop", {"MIX_HOME": str(home), "PATH": path})
     machine.directory.mkdir()
-    source, first = setup_script.render(URL, "", None, [FORMER]), 'command(["help"]'
+    source = setup_script.render(URL, "", None, [FORMER])
     (tmp_path / "original").write_text(source)
-    (tmp_path / "script").write_text(source.replace(first, TEST_COMMANDS + first))
+    (tmp_path / "script").write_text(source.replace(FIRST_COMMAND, TEST_COMMANDS + FIRST_COMMAND))
     return machine
 
 
@@ -67,11 +74,7 @@ def test_the_script_compiles_without_warnings(machine):
 
 
 def test_the_embedded_scripts_are_formatted_and_valid(machine):
-    files = [
-        each
-        for each in SOURCES.glob("*.exs")
-        if each.name not in (setup_script.MIX_SELECTOR, setup_script.MIX_GUARD)
-    ]
+    files = SOURCES.glob("*.exs")
     machine.run(f"mix format --check-formatted {' '.join(map(str, files))}")
     for number, file in enumerate(SOURCES.glob("*.script")):
         code = setup_script.render_file(file.name, URL)
@@ -90,27 +93,37 @@ def test_a_crash_names_its_location_without_arguments(machine):
 
 
 CHILD = module('def project do\n[app: :a, config_path: "../../config/config.exs", deps: []]\nend')
+UMBRELLA = {"mix.exs": project(', apps_path: "apps"'), "apps/a/mix.exs": CHILD}
+PIN, SELECTS = f', hex: [api_url: "{URL}/api"]', 'hub_profile = "~/.hexhub/old.test/select.exs"'
 DISCOVERY = {
     "empty": ({}, []),
     "both tools": (
         {"mix.exs": project(), "rebar.config": ""},
-        ["mix.exs config/config.exs", "rebar.config rebar.config.script"],
+        ["mix.exs mix.exs", "rebar.config rebar.config.script"],
     ),
-    "umbrella": (
-        {"mix.exs": project(', apps_path: "s"'), "s/a/mix.exs": CHILD, "s/b/mix.exs": project()},
-        [
-            "mix.exs config/config.exs",
-            "s/a/mix.exs config/config.exs",
-            "s/b/mix.exs s/b/config/config.exs",
-        ],
+    "former umbrella": (
+        {
+            "mix.exs": project(', apps_path: "s"'),
+            "config/config.exs": SELECTS,
+            "s/a/mix.exs": CHILD,
+            "s/b/mix.exs": project(),
+        },
+        ["mix.exs config/config.exs", "s/a/mix.exs config/config.exs", "s/b/mix.exs s/b/mix.exs"],
     ),
-    "computed path": (
-        {"mix.exs": project(', config_path: Path.join("etc", "a.exs")')},
+    "former computed path": (
+        {
+            "mix.exs": project(f'{PIN}, config_path: Path.join("etc", "a.exs")'),
+            "etc/a.exs": SELECTS,
+        },
         ["mix.exs etc/a.exs"],
     ),
     "commented path": (
-        {"mix.exs": project("", '# config_path: "a.exs"')},
+        {"mix.exs": project("", '# config_path: "a.exs"'), "config/config.exs": SELECTS},
         ["mix.exs config/config.exs"],
+    ),
+    "both forms": (
+        {"mix.exs": project(PIN) + BLOCK, "config/config.exs": SELECTS},
+        ["mix.exs mix.exs"],
     ),
     "rebar3 children with packages": (
         {"apps/a/rebar.config": "{deps, [jsx]}.", "apps/b/rebar.config": "{deps, []}."},
@@ -126,36 +139,13 @@ def test_the_script_discovers_the_projects_in_each_layout(machine, case):
     assert machine.run("escript ~/script projects").strip().splitlines() == expected
 
 
-COMMENTED = "# def project, do: [app: :old]\n"
 LATIN_1 = "%% -*- coding: latin-1 -*-\n"
 EDITS = {
-    "plain": ("mix.exs", project(), f"], hex: [{PIN}], app: :shop]"),
-    "hex options": ("mix.exs", project(', hex: [cooldown: "7d"]'), f'[{PIN}, cooldown: "7d"]'),
-    "comments": (
-        "mix.exs",
-        module(f"{COMMENTED}def project do\n[\n# Zoë\napp: :shop]\nend"),
-        f"],\n# Prevents publishing to hex.pm.\nhex: [{PIN}],\n# Zoë",
-    ),
-    "aliases in a function": (
-        "mix.exs",
-        project(", aliases: aliases()", "defp aliases, do: [a: fn _ -> ~r/a/ end]"),
-        '"hex.user"], a:',
-    ),
-    "own alias": (
-        "mix.exs",
-        project(', aliases: ["deps.get": ["deps.get", "a"]]'),
-        '"deps.get": ["hexhub", "deps.get", "a"]',
-    ),
-    "alias of 0.7.0": (
-        "mix.exs",
-        project(', aliases: ["deps.get": ["loadconfig", "deps.get"], a: ["loadconfig"]]'),
-        f'{ALIAS}, a: ["loadconfig"]]',
-    ),
-    "alias that the script of 0.7.0 has extended again": (
-        "mix.exs",
-        project(f', aliases: ["deps.get": ["loadconfig", {RELEASED_STEP}, "deps.get"]]'),
-        f"{ALIAS}]",
-    ),
+    "plain": ("mix.exs", project(), f"{project()}\n{BLOCK}"),
+    "no final newline": ("mix.exs", project() + "# Zoë", f"# Zoë\n\n{BLOCK}"),
+    "CRLF": ("mix.exs", project().replace("\n", "\r\n"), BLOCK.replace("\n", "\r\n")),
+    "computed options": ("mix.exs", module("def project, do: Keyword.new(app: :shop)"), BLOCK),
+    "functions": ("mix.exs", project(", aliases: [a: fn _ -> 1 end], b: ~r/a/"), BLOCK),
     "library": (
         "mix.exs",
         module("@package []\ndef project, do: [app: :shop] ++ [] |> Keyword.put(:a, 1)").replace(
@@ -167,7 +157,7 @@ EDITS = {
     "import": (
         "config/config.exs",
         'import Config\n\n# Must be last.\nif false do\n  import_config "a.exs"\nend\n',
-        "true)\n\n# Must be last.\nif false",
+        f"{BLOCK}\n# Must be last.\nif false",
     ),
     "import in an unindented block": (
         "config/config.exs",
@@ -179,8 +169,8 @@ EDITS = {
         project(', package: [organization: "zeta"]'),
         'package: [organization: "zeta"]',
     ),
-    "changing value": ("mix.exs", project(", built: System.os_time()"), PIN),
-    "keyword list": ("config/config.exs", "[shop: [a: 1]]\n", "true)\n\n[shop: [a: 1]]\n"),
+    "changing value": ("mix.exs", project(", built: System.os_time()"), BLOCK),
+    "keyword list": ("config/config.exs", "[shop: [a: 1]]\n", f"{BLOCK}\n[shop: [a: 1]]\n"),
     "prod that exits": (
         "config/config.exs",
         "import Config\r\nif config_env() == :prod, do: System.halt(1)\r\n",
@@ -192,7 +182,7 @@ EDITS = {
 
 
 def neighbors(file):
-    return {"mix.exs": project()} if file.endswith(".exs") else {"rebar.config": ""}
+    return {"mix.exs": UMBRELLA["mix.exs"]} if file.endswith(".exs") else {"rebar.config": ""}
 
 
 @pytest.mark.parametrize("case", EDITS)
@@ -203,8 +193,13 @@ def test_the_script_edits_supported_project_files_automatically(machine, case):
     printed = machine.run(EDIT)
 
     assert expected in read(machine, file), printed
-    assert file != "mix.exs" or read(machine, file).count('["hexhub", ') == 12
-    assert not re.search("still needs|was not changed", printed)
+    assert "was not changed" not in printed
+
+
+def test_the_block_has_at_most_18_formatted_lines(machine):
+    write(machine, {"block.exs": BLOCK})
+    machine.run("mix format --check-formatted block.exs")
+    assert len(BLOCK.splitlines()) <= 18
 
 
 def test_a_library_that_cannot_be_edited_is_reported_as_public(machine):
@@ -214,23 +209,17 @@ def test_a_library_that_cannot_be_edited_is_reported_as_public(machine):
     assert "was not changed" not in printed
 
 
-def test_a_ci_job_does_not_upgrade_a_working_project(machine):
-    write(machine, {"mix.exs": project()})
+def test_a_ci_job_adds_only_required_lines(machine):
+    write(machine, UMBRELLA | {"config/config.exs": "import Config\n"})
     machine.run(f"CI=true {EDIT}")
-    current = read(machine, "config/config.exs")
-    older = current.replace("Process.put(:hub_selected, true)", "")
-    write(machine, {"config/config.exs": older})
-    machine.run(f"CI=true {EDIT}")
-    assert read(machine, "config/config.exs") == older != current
+    write(machine, {"apps/b/mix.exs": CHILD, "libs/c/mix.exs": project()})
+    machine.run(f"git init -q && CI=true {EDIT}")
+    names = "mix.exs", "config/config.exs", "apps/a/mix.exs", "apps/b/mix.exs", "libs/c/mix.exs"
+    assert [BLOCK in read(machine, name) for name in names] == [True, True, True, False, False]
 
 
 MANUAL = {
-    "computed options": ("mix.exs", module("def project, do: Keyword.new(app: :shop)")),
-    "shared list": (
-        "mix.exs",
-        module("@a []\ndef project, do: [app: :shop, hex: @a, aliases: @a, docs: @a]"),
-    ),
-    "configuration that fails": ("config/config.exs", 'raise "no"\n'),
+    "project that fails": ("mix.exs", module('def project, do: raise("no")')),
     "nested hex term": ("rebar.config", "{profiles, [{a, [\n{hex, [b]}]}]}.\n{hex, [c]}.\n"),
 }
 
@@ -244,25 +233,12 @@ def test_an_unsafe_edit_is_left_to_the_user_and_fails_the_setup(machine, case):
 
     assert (output.code, read(machine, file)) == (1, source), output.text
     assert f"Add the lines above to {file}" in output.text
-    machine.run("! grep -r api_url: .")
 
 
-def test_the_alias_loads_the_configuration_once_and_retains_runtime_values(machine):
-    once = "import Config\n{:ok, _} = Agent.start(fn -> 1 end, name: :secrets)\n"
-    selector = setup_script.render_file("selector.exs", URL)
-    show = 'fn _ -> IO.puts("database=#{Application.get_env(:shop, :database)}") end'
-    aliases = f'aliases: [reset: ["app.config", "deps.get", {show}]]'
-    files = {
-        "mix.exs": project(f', version: "1.0.0", {aliases}'),
-        "config/config.exs": f"{once}config :shop, database: :default\n{selector}",
-        "config/runtime.exs": "import Config\nconfig :shop, database: :runtime\n",
-    }
-    write(machine, files)
-
-    machine.run(EDIT)
-
-    assert ALIAS in read(machine, "mix.exs")
-    assert "database=runtime" in machine.run("HUB_PROFILE=off HEX_OFFLINE=1 mix reset")
+def test_an_umbrellas_configuration_that_fails_is_left_to_the_user(machine):
+    write(machine, UMBRELLA | {"config/config.exs": 'raise "no"\n'})
+    assert "config/config.exs was not changed" in machine.run(EDIT)
+    assert all(BLOCK in read(machine, name) for name in UMBRELLA)
 
 
 def test_an_unattended_setup_without_a_selector_names_both_options(machine):
@@ -278,47 +254,98 @@ def test_edits_pass_the_formatter_and_are_not_repeated(machine, width):
     assert machine.run(EDIT).strip() == "This project selects the profile."
 
 
-@pytest.mark.parametrize(("url", "width"), [(URL, 80), (FORMER, 98)])
-@pytest.mark.parametrize("release", [releases.V0_6_0, releases.V0_7_0])
-def test_a_released_selector_is_upgraded_in_place(machine, release, url, width):
-    around = "import Config\n\n{}\nconfig :shop, a: 1\n"
-    files = {
-        ".formatter.exs": f'[inputs: ["config/*"], line_length: {width}]',
-        "mix.exs": project(f', hex: [api_url: "{url}/api"]'),
-        "config/config.exs": around.format(released_selector(release, url)),
-        "config/new.exs": around.format(setup_script.render_file("selector.exs", url)),
-    }
-    write(machine, files)
-
-    machine.run(f"HUB_PROFILE=off mix format && {EDIT}")
-
-    assert read(machine, "config/config.exs") == read(machine, "config/new.exs")
-    assert read(machine, "mix.exs").count("api_url") == 1
-
-
-def test_the_options_of_0_11_0_are_upgraded_to_the_current_ones(machine):
-    released = (
-        f'# Makes editors fetch from the hub.\naliases: [\n"deps.get": [\n{RELEASED_STEP},\n'
-        '"deps.get"\n]\n],\napp:'
-    )
-    machine.run(f"mix new . && cp -r . ~/new && (cd ~/new && {EDIT})")
-    write(machine, {"mix.exs": read(machine, "mix.exs").replace("app:", released)})
-
-    machine.run(f"mix format && {EDIT} && mix format --check-formatted")
-
-    upgraded, new = (read(machine, f"{each}/mix.exs").splitlines() for each in (".", "../new"))
-    assert sorted(line.rstrip(",") for line in upgraded) == sorted(line.rstrip(",") for line in new)
+def add_former_lines(machine, release):
+    source = setup_page.evaluate_in(release, f"setup_script.render({URL!r}, '')")
+    script = source.replace(FIRST_COMMAND, RELEASED_COMMAND + FIRST_COMMAND)
+    (machine.home / "released").write_text(script)
+    machine.run("escript ~/released edit --yes")
 
 
 PHOENIX = 'import Config\n\n# Must remain at the bottom.\nimport_config "#{config_env()}.exs"\n'
 
 
-@pytest.mark.parametrize("files", [{}, {"config/config.exs": PHOENIX, "config/dev.exs": "[]\n"}])
-def test_removing_the_listed_lines_restores_a_project(machine, files):
-    machine.run("mix new .")
-    write(machine, files | {"rebar.config": "{deps, []}.\n"})
-    machine.run(f"cp -r . ~/before && {EDIT}")
-    assert not files or read(machine, "config/config.exs").endswith(PHOENIX[13:])
+OWN_OPTIONS = (
+    'hex: [http_timeout: 60],\naliases: [\n"deps.get": ["deps.get", "a"], a: ["loadconfig"]\n],\napp:'
+)
+LAYOUTS = {
+    "new": "mix new .",
+    "narrow": "mix new . && sed -i 's/^\\[$/[line_length: 80,/' .formatter.exs",
+    "Phoenix": "mix new . && cp -r ~/config .",
+    "own options": "mix new . && sed -i 's/ app:/ OWN/' mix.exs".replace(
+        "OWN", OWN_OPTIONS.replace("\n", "\\n")
+    ),
+    "umbrella": "mix new . --umbrella && (cd apps && mix new a && mix new b)",
+}
+CONVERSIONS = [
+    *((releases.V0_12_0, layout) for layout in LAYOUTS),
+    *((release, "new") for release in (releases.V0_7_0, releases.V0_11_0)),
+    (releases.V0_11_0, "own options"),
+]
+
+
+@pytest.mark.parametrize(
+    ("release", "layout"), CONVERSIONS, ids=lambda each: releases.VERSIONS.get(each, each)
+)
+def test_a_converted_project_equals_a_new_one(machine, release, layout):
+    write(machine, {"../config/config.exs": PHOENIX, "../config/dev.exs": "[]\n"})
+    machine.run(f"{LAYOUTS[layout]} && mix format && cp -r . ~/new && (cd ~/new && {EDIT})")
+    add_former_lines(machine, release)
+    assert "api_url" in read(machine, "mix.exs")
+
+    printed = machine.run(CONVERT)
+
+    machine.run("diff -r -x .git -x _build ~/new . && mix format --check-formatted")
+    assert "yourself" not in printed
+    assert machine.run(ASK).strip() == "This project selects the profile."
+
+
+def test_a_selector_of_0_6_0_with_a_former_host_name_is_converted(machine):
+    pin, selector = setup_page.former_lines(releases.V0_6_0, FORMER)
+    around = "import Config\n\n{}config :shop, a: 1\n"
+    files = {
+        "mix.exs": project(f", {pin} a: 1"),
+        "config/config.exs": around.format(selector + "\n"),
+    }
+    write(machine, files)
+
+    machine.run(CONVERT)
+
+    assert read(machine, "config/config.exs") == around.format("")
+    assert read(machine, "mix.exs") == f"{project(', a: 1')}\n{BLOCK}"
+
+
+@pytest.mark.parametrize("option", ['a: [api_url: "https://a.test/api"]', 'a: ["b", "hexhub"]'])
+def test_former_lines_that_cannot_be_removed_safely_all_remain(machine, option):
+    write(machine, {"mix.exs": project(f", {option}")})
+    add_former_lines(machine, releases.V0_12_0)
+
+    printed = machine.run(CONVERT)
+
+    assert re.search(r"Remove them yourself:\s+mix.exs:\d+.*config/config.exs:\d+", printed, re.S)
+    assert machine.run("git status -s") == ""
+
+
+def test_an_umbrella_retains_its_former_lines_until_every_block_is_committed(machine):
+    machine.run(LAYOUTS["umbrella"])
+    add_former_lines(machine, releases.V0_12_0)
+    machine.run(f"git init -q && {COMMIT} && {ASK} <<< y")
+    machine.run(COMMIT.replace("-A", "mix.exs apps/a"))
+
+    assert "After the block in each mix.exs is committed" in machine.run(f"{ASK} <<< y")
+    machine.run(f"cd apps/a && {ASK} <<< y")
+
+    assert machine.run("git status -s") == " M apps/a/mix.exs\n M apps/b/mix.exs\n"
+
+
+@pytest.mark.parametrize("is_former", [False, True])
+@pytest.mark.parametrize("layout", ["new", "Phoenix", "umbrella"])
+def test_removing_the_listed_lines_restores_a_project(machine, layout, is_former):
+    write(machine, {"../config/config.exs": PHOENIX, "../config/dev.exs": "[]\n"})
+    machine.run(f"{LAYOUTS[layout]} && echo '{{deps, []}}.' > rebar.config && cp -r . ~/before")
+    if is_former:
+        add_former_lines(machine, releases.V0_12_0)
+    machine.run(EDIT)
+    assert layout != "Phoenix" or read(machine, "config/config.exs").endswith(PHOENIX[13:])
     listing = re.compile(r"^  (\S+?):(\d*)", re.M)
 
     listed = listing.findall(machine.run("escript ~/script added"))
@@ -330,10 +357,17 @@ def test_removing_the_listed_lines_restores_a_project(machine, files):
     machine.run("diff -rNB ~/before .")
 
 
+def test_a_line_with_other_code_is_not_listed_as_a_whole(machine):
+    pin = f'api_url: "{URL}/api",'
+    write(machine, {"mix.exs": project(f", hex: [{pin} http_timeout: 60]") + BLOCK})
+    assert f"only this part of line 3: {pin}" in machine.run("escript ~/script added")
+
+
 def test_nested_projects_without_a_selector_are_named(machine):
-    folders = (".", "nx", "libs/exla", "deps/jason", "apps/a", "ready")
+    folders = (".", "nx", "libs/exla", "deps/jason", "apps/a", "former", "clones/other")
     write(machine, {f"{each}/mix.exs": project() for each in folders})
-    write(machine, {"ready/config/config.exs": setup_script.render_file("selector.exs", URL)})
+    write(machine, {"ready/mix.exs": project() + BLOCK, "former/config/config.exs": SELECTS})
+    write(machine, {"clones/other/.git": ""})
     assert "directories: libs/exla, nx\n" in machine.run("escript ~/script nested")
 
 
@@ -343,10 +377,44 @@ def test_a_monorepos_root_names_its_projects_but_a_home_directory_does_not(machi
     assert machine.run('cp ~/script . && HOME="$PWD" escript script nested') == ""
 
 
-def test_a_line_with_other_code_is_not_listed_as_a_whole(machine):
-    write(machine, {"mix.exs": project(", hex: [http_timeout: 60]")})
-    printed = machine.run(f"{EDIT} && escript ~/script added")
-    (number,) = [
-        at for at, line in enumerate(read(machine, "mix.exs").split("\n"), 1) if PIN in line
-    ]
-    assert f"only this part of line {number}: {PIN}" in printed
+def with_block(machine):
+    return machine.run("grep -rl select.exs . | cut -c3- | sort || true").splitlines()
+
+
+def test_a_repository_is_set_up_without_dependencies_fixtures_and_other_repositories(machine):
+    skipped = (
+        *("deps/a", "a/deps/b", "_build/a", "a/test/b", "fixtures/a", "a/test_fixtures/b"),
+        *("a/priv/b", ".cache/a", "ignored/a", "module", "clone"),
+    )
+    included = "Zoë's app", "a", "services/deep/er/b"
+    write(machine, {f"{each}/mix.exs": project() for each in (*skipped, *included)})
+    write(machine, {f"all/{name}": text for name, text in UMBRELLA.items()})
+    other = BLOCK.replace("select.exs", "select.script").replace("hexhub.platform", "other")
+    write(machine, {".gitignore": "ignored\n", "erl/rebar.config": "", "other/mix.exs": other})
+    machine.run(f"(cd module && git init -q && {COMMIT}) && git init -q && git add .")
+    machine.run("git init -q clone && git rm -rq --cached clone")
+
+    printed = machine.run("cp ~/script . && escript script edit acme --yes && rm script")
+
+    listed = re.findall(r"(?m)^ +\d+  (.*)", printed)
+    assert listed == ["Zoë's app", "a", "all", "erl", "services/deep/er/b"]
+    expected = [f"{each}/mix.exs" for each in (*included, "all", "all/apps/a")]
+    assert sorted(with_block(machine)) == sorted(expected)
+    assert ("Created erl/rebar.config.script" in printed, printed.count("cond do")) == (True, 1)
+    assert "Projects to set up" not in machine.run(EDIT)
+
+
+@pytest.mark.parametrize(
+    ("reply", "expected"),
+    [("y", "a/ b/ ./"), ("n", "./"), ("", "./"), ("2", "b/ ./"), ("1, 3", "a/"), ("4\n3", "a/ ./")],
+)
+def test_the_user_can_omit_projects(machine, reply, expected):
+    write(machine, {f"{each}/mix.exs": project() for each in ".ab"})
+    machine.run(f"{ASK} <<< '{reply}\ny'")
+    assert with_block(machine) == [f"{each}mix.exs".lstrip("./") for each in expected.split()]
+
+
+def test_outside_a_repository_yes_does_not_accept_nested_projects(machine):
+    write(machine, {f"{each}/mix.exs": project() for each in ".a"})
+    machine.run(EDIT)
+    assert with_block(machine) == ["mix.exs"]

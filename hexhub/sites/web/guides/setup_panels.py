@@ -17,14 +17,10 @@ PROFILE_NOTE = (
     "Your other projects and your hex.pm sign-in are not affected."
 )
 UNDO_NOTE = "Run this in each project to also list the lines that the setup added to it."
-SELECTOR_NOTE = (
-    "The setup command offers to add these lines. Commit them, with git add for a new file."
-)
-OPTIONS_NOTE = (
-    "Add these to the project function, only together with the selector. "
-    "They prevent publishing to hex.pm, make editors fetch from the hub, and stop mix if the "
-    "selector is missing."
-)
+SELECTOR_NOTES = {
+    "mix": "The setup command offers to add this block at the end of the file. Commit it.",
+    "rebar3": "The setup command offers to add these lines. Commit them, with git add for a new file.",
+}
 GUARD_NOTE = "Merge this with any aliases of the project function. Remove any api_url option."
 PACKAGE_NOTE = "With organization:, a forgotten option cannot make the source public."
 SIGN_IN_NOTE = (
@@ -76,7 +72,9 @@ def panels(target: Target, gleam_entries: str | None = None) -> list[Panel]:
         laptop = {"Publish a package": _publish(target, tool)}
         if _uses_profile(target, tool):
             laptop = {
-                "Select the hub in a project": _selection(target, tool),
+                "Select the hub in a project": [
+                    _step(target, f"{tool}-selector", "Select the profile", SELECTOR_NOTES[tool])
+                ],
                 **laptop,
                 "Check the setup": [_step(target, "profile-status", "Run in the project")],
             }
@@ -112,13 +110,6 @@ def plain_setup(target: Target) -> dict[str, list[Step]]:
 
 def _uses_profile(target: Target, tool: str) -> bool:
     return tool == "rebar3" or (tool == "mix" and recipes.replaces_hexpm(target))
-
-
-def _selection(target: Target, tool: str) -> list[Step]:
-    steps = [_step(target, f"{tool}-selector", "Select the profile", SELECTOR_NOTE)]
-    if tool == "mix":
-        steps.append(_step(target, "mix-options", "Add the options", OPTIONS_NOTE))
-    return steps
 
 
 def organization_style(target: Target) -> list[Step]:
