@@ -44,11 +44,12 @@ def sources(hub):
     )
 
 
-def commit_as_printed(laptop, printed):
-    assert "Created config/config.exs." in printed
-    laptop.run(
-        f"{printed.strip().splitlines()[-1]} && mix deps.get && git add mix.lock && {COMMIT}"
-    )
+def commit_as_printed(laptop, printed, *folders):
+    command = printed.strip().splitlines()[-1]
+    assert command.split() == ["git", "add", *(f"{each}mix.exs" for each in folders)]
+    for folder in folders:
+        laptop.run(f"cd ./{folder} && mix deps.get && git add mix.lock")
+    laptop.run(f"{command} && {COMMIT}")
 
 
 def create_key(hub, *section):
@@ -74,11 +75,7 @@ def test_all_four_ci_recipes_work_in_one_repository(hub, admin, window):
     root = laptop.directory
     projects.write(root, libraries | {".gitignore": "deps\n_build\n"})
     laptop.run(f"git init -q -b main && git add . && {COMMIT}")
-    assert "directories: libs/core, libs/web" in steps.set_up_laptop(developer, laptop)
-    setup = steps.copy_from_setup(developer, "mix, Laptop: Run once")
-    for library in ("core", "web"):
-        laptop.directory = root / "libs" / library
-        commit_as_printed(laptop, laptop.run(f"({setup}) <<< y"))
+    commit_as_printed(laptop, steps.set_up_laptop(developer, laptop), "libs/core/", "libs/web/")
     secrets = {
         "HUB_KEY": steps.create_ci_key(admin),
         "HUB_PUBLISH_KEY": hub.run("key create release --org acme --preset publish-only"),
@@ -98,10 +95,10 @@ def test_all_four_ci_recipes_work_in_one_repository(hub, admin, window):
         path = f"/repos/acme/docs/{library}-1.0.0.tar.gz"
         assert hub.node.request("GET", path, key=secrets["HUB_KEY"]).status == 200
 
-    laptop.directory = root
     projects.write(root, application)
     laptop.run(f"git add . && {COMMIT}")
-    commit_as_printed(laptop, laptop.run(f"({setup}) <<< y"))
+    setup = steps.copy_from_setup(developer, "mix, Laptop: Run once")
+    commit_as_printed(laptop, laptop.run(f"({setup}) <<< y"), "")
     assert "no selector" not in laptop.run("escript ~/.hexhub/*/hexhub-setup status")
     colleague = hub.machine("colleague")
     colleague.run(f"git clone -q {root} .")

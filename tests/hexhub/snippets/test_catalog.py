@@ -60,14 +60,12 @@ def erlang(files):
 
 
 def elixir(files):
-    """Each snippet is an element of a list."""
+    """Each snippet is an element of a list, except the selector, which must also be formatted."""
+    selectors = [file for file in files if file.name.startswith("mix-selector")]
     code = 'for file <- System.argv(), do: Code.eval_string("[#{File.read!(file)}]")'
-    check("elixir", "-e", code, "--", *files)
-
-
-def formatted_elixir(files):
-    """A project may run `mix format --check-formatted` in CI."""
-    check("mix", "format", "--check-formatted", *files)
+    check("elixir", "-e", code, "--", *(file for file in files if file not in selectors))
+    assert selectors
+    check("mix", "format", "--check-formatted", *selectors)
 
 
 def rebar3_script(files):
@@ -92,7 +90,6 @@ VALIDATORS = {
     r"\.nix$": nix,
     r"\.config$": erlang,
     r"mix\.exs": elixir,
-    r"config\.exs": formatted_elixir,
     r"config\.script": rebar3_script,
     r"gleam\.toml": lambda files: [tomllib.loads(file.read_text()) for file in files],
     r"mcp\.json": lambda files: [json.loads(file.read_text()) for file in files],

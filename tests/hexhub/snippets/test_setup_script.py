@@ -264,9 +264,7 @@ def add_former_lines(machine, release):
 PHOENIX = 'import Config\n\n# Must remain at the bottom.\nimport_config "#{config_env()}.exs"\n'
 
 
-OWN_OPTIONS = (
-    'hex: [http_timeout: 60],\naliases: [\n"deps.get": ["deps.get", "a"], a: ["loadconfig"]\n],\napp:'
-)
+OWN_OPTIONS = 'hex: [http_timeout: 60],\naliases: [\n"deps.get": [\n"deps.get", "a"\n], a: ["loadconfig"]\n],\napp:'
 LAYOUTS = {
     "new": "mix new .",
     "narrow": "mix new . && sed -i 's/^\\[$/[line_length: 80,/' .formatter.exs",
