@@ -76,13 +76,13 @@ def test_every_subset_of_a_conversions_files_uses_the_hub_or_stops(bare, release
     check_out(bare, release)
     bare.copy_profile()
 
-    assert bare.run(f"{SETUP} <<< y").split()[-3:] == ["git", "add", "mix.exs"]
+    assert "git add mix.exs\n" in bare.run(f"{SETUP} <<< y")
     assert bare.run("git diff --numstat").split()[1:] == ["0", "mix.exs"]
     assert_requires_and_uses_the_profile(bare, EDITOR.format(""))
-    assert "Remove the former lines?" not in bare.run(f"yes | {SETUP} || true")
+    assert "Remove the former lines?" not in bare.run(f"{SETUP} <<< y")
     assert "Updated" not in bare.run(f"{COMMIT} -a && {SETUP} --yes <<< y")
 
-    assert bare.run(f"{SETUP} <<< y").split()[-4:] == ["git", "add", *FILES]
+    assert f"git add {' '.join(FILES)}\n" in bare.run(f"{SETUP} <<< y")
     bare.run(f"git add -A && {COMMIT}")
     for subset in (each for size in (1, 2) for each in itertools.combinations(FILES, size)):
         bare.run(f"git checkout -qf HEAD^ && git restore --source @{{-1}} -- {' '.join(subset)}")

@@ -1,5 +1,7 @@
 """One run of the setup in the root of a repository with several projects."""
 
+import re
+
 import pytest
 
 from tests.end_to_end.client_setup.used_laptop import (
@@ -52,9 +54,8 @@ def test_one_run_and_one_git_command_cover_the_chosen_projects(world, laptop):
     laptop.enter("clone/erlang").assert_uses(HUB, tools=["rebar3"])
     for name in ("billing", "former", "shop"):
         laptop.enter(f"clone/libs/{name}").assert_fetches("mix deps.get")
-        laptop.run(
-            """grep -q select.exs mix.exs && grep -q '\\[organization: "acme", lic' mix.exs"""
-        )
+        source = (laptop.directory / "mix.exs").read_text()
+        assert re.search(r'(?s)package: \[\s*organization: "acme".*select\.exs', source)
         laptop.assert_stopped("HOME=~/other mix deps.get")
     laptop.enter("clone").run("! grep -r hexhub libs/example")
 

@@ -28,7 +28,7 @@ from tests.support.packages import Requirement, mix_project, tarball
 pytestmark = pytest.mark.subject("setup")
 
 PLACEHOLDER = '# {:dep_from_hexpm, "~> 0.3.0"},'
-ELIXIR_BIN = """elixir -e 'IO.write(Path.expand("../../bin", :code.lib_dir(:elixir)))'"""
+UNWRAPPED_PATH = """elixir -e 'IO.write(System.get_env("PATH"))'"""
 UNCHANGED = '[] = for {"HEX_" <> name, _} <- System.get_env(), name in ~w(HOME API_URL), do: name'
 TASKS = "mix help --names | grep -E '^(deps|hex)([.]|$)'"
 
@@ -83,7 +83,7 @@ def test_an_editor_fetch_before_loadconfig_requires_and_uses_the_profile(bare, f
 
 def test_iex_and_mix_do_require_and_use_the_profile(bare):
     scripts = "iex -S mix deps.get <<< 'System.halt()'", "mix do loadconfig + deps.get"
-    bare.environment["PATH"] += f":{bare.run(ELIXIR_BIN)}"
+    bare.environment["PATH"] = bare.run(UNWRAPPED_PATH)  # iex cannot load the wrapper of mix
     for script in scripts:
         assert (f"{HUB}/setup" in bare.try_run(script).text, bare.requests) == (True, [])
     bare.copy_profile()
