@@ -228,7 +228,7 @@ def test_the_selector_has_no_effect_on_the_consumers_of_a_library(world, bare, h
     needs = {"ex_open": Requirement("~> 1.0")}
     world.registry.add(tarball(name, "1.0.0", files, build_tools=["mix"], requirements=needs))
     world.registry.build()
-    sources = {"hex": '"~> 1.0"', "path": f'path: "../{name}"', "git": f'git: "../{name}"'}
+    sources = {"hex": '"~> 1.0"', "path": f'path: "../{name}"', "git": f'git: "{bare.directory}"'}
     for kind, source in sources.items():
         bare.add_project(f"by_{kind}", f"{{:{name}, {source}}},", "")
         bare.run(f"mix do deps.get + run -e '{UNCHANGED}'")
