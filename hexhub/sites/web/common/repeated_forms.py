@@ -59,7 +59,8 @@ async def run_once(call: Call, handler: Handler, page: str) -> StreamResponse:
         if result is not None and call.now < result.expires_at and result.roles <= _roles(call):
             if all(_is_valid(call, row) for row in result.secret_rows):
                 return _copy(result.response)
-            message = f"{ALREADY_SUBMITTED} {DEAD_SECRET}"
+            # The form's own URL may redirect by now, which would lose the message.
+            message, page = f"{ALREADY_SUBMITTED} {DEAD_SECRET}", forms.page_of(call)
         if _results.get(key) is first:
             del _results[key]
     if spent := _find(call, id):
