@@ -85,6 +85,8 @@ async def retire(site: Site) -> None:
     await site.api("DELETE", f"{PACKAGE}/releases/{site.newest}/retire")
     await site.form(f"{MANAGE}/retire", RETIREMENT | {"version": site.newest})
     await site.form(f"{MANAGE}/unretire", {"version": site.newest})
+    await site.form(f"{MANAGE}/block", {"release": site.newest})
+    await site.form(f"{MANAGE}/unblock", {"id": f"deny {OLD_PACKAGE} == {site.newest}"})
     await site.api("POST", f"{PACKAGE}/retire", RETIREMENT)
     assert all(row.retirement for row in site.rows(s.Release, LARGE_ORG, OLD_PACKAGE))
 

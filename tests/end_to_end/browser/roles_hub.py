@@ -242,6 +242,9 @@ class RolesHub:
         for hook in self.rows(s.Hook):
             await self.operator("POST", f"/hooks/{hook.id}/test")
         await self.operator("POST", "/rules", {"kind": "deny", "pattern": "left_pad"})
+        await self.api(
+            "deputy", "POST", "/orgs/acme/rules", {"pattern": "ledger", "requirement": "0.1.0"}
+        )
         allowed = {"repository": "acme", "name": "ledger", "wins": "own"}
         await self.operator("POST", "/names/allowed", allowed)
         await self.operator("POST", "/names/reserved", {"pattern": "acme_*"})

@@ -733,6 +733,10 @@ PAGES = {
     "POST /manage/{repository}/{name}/unretire": expect(
         of_role("write"), fields={"version": "1.0.0"}
     ),
+    "POST /manage/{repository}/{name}/block": expect(of_role("admin")),
+    "POST /manage/{repository}/{name}/unblock": expect(
+        of_role("admin"), fields={"id": "deny spare"}, again=_rule
+    ),
     "POST /manage/{repository}/{name}/owner": expect(
         of_role("admin"), fields={"who": "reader", "level": "none"}
     ),

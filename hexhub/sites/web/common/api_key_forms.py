@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from hexhub.actions.accounts import key_warnings
 from hexhub.domain.auth import keys
+from hexhub.domain.core import name_patterns
 from hexhub.domain.projects import projects
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.text.plurals import pluralize
@@ -84,8 +85,10 @@ def format_usage(live: Sequence[Key], uses: Sequence[KeyUse | None], now: dateti
 
 
 def project_name(organization: str, given: str) -> str:
-    """Validate a project name, which may start with its organization. Raises Invalid."""
-    return projects.project_name(given.lower().removeprefix(f"{organization}/"))
+    """Validate a project's name or pattern, which may start with its organization. Raises Invalid."""
+    target = given.lower().removeprefix(f"{organization}/")
+    projects.project_name(name_patterns.to_example(target))
+    return target
 
 
 def confirmed(call: Call, permissions: list[dict[str, str | None]]) -> list[dict[str, str | None]]:

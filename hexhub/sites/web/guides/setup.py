@@ -124,6 +124,8 @@ def _permissions(
     if repository == PUBLIC:
         domain = "repository" if preset == key_presets.FETCH else "releases"
         return [{"domain": domain, "resource": PUBLIC}]
+    if preset == key_presets.PROJECT and "*" in form_text(call, "project"):
+        raise Invalid({"project": "enter one name, because the command uploads to that project"})
     covers_all = preset != key_presets.PROJECT and other_organizations(call, repository)
     organization = owner or (None if covers_all else repository)
     return api_key_forms.preset_permissions(call, preset, organization)

@@ -1,4 +1,4 @@
-"""Package settings forms: retirement, owners, trusted publishers, approvals and retention."""
+"""Package settings forms: retirement, blocks, owners, publishers, approvals and retention."""
 
 from __future__ import annotations
 
@@ -9,17 +9,19 @@ from functools import wraps
 from aiohttp.web import StreamResponse
 
 from cluster import Transaction
+from hexhub.actions.rules import rule_effects
 from hexhub.domain.accounts import permissions, users
 from hexhub.domain.catalog import owners, publishing_rules
 from hexhub.domain.core import change_notices
 from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.publishing import releases
+from hexhub.domain.rules import organization_rules
 from hexhub.domain.trusted_publishing import publishers
-from hexhub.errors import Invalid, NotFound
+from hexhub.errors import Forbidden, Invalid, NotFound
 from hexhub.formats.text.plurals import pluralize
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
-from hexhub.schema import Organization, Owner, Release
+from hexhub.schema import Organization, Owner, Release, Rule
 from hexhub.sites.web.common import (
     edit_forms,
     form_errors,
@@ -117,6 +119,40 @@ async def unretire(call: Call) -> None:
     """Undo a retirement."""
     await call.hub.store.transact(
         releases.unretire, call.origin, *_package_key(call), form_text(call, "version"), call.now
+    )
+
+
+@routes.post(PATH + "/block", allow=RECENTLY_AUTHENTICATED)
+@_form("Block release", "Release {release} blocked.", "release=Version, why=Reason")
+async def block(call: Call) -> None:
+    """Add the organization's `deny` rule for one release."""
+    (repository, name), version = _package_key(call), form_text(call, "release")
+
+    def add(tx: Transaction) -> Rule:
+        permissions.require_access(tx, call.actor, repository, "admin")
+        if not version or tx.get(Release, repository, name, version) is None:
+            raise Invalid({"release": "choose a version"})
+        terms = name, f"== {version}", form_text(call, "why")
+        try:
+            return organization_rules.block(tx, call.origin, repository, *terms, call.now)
+        except Forbidden as error:
+            raise Invalid({"release": str(error)}) from None
+        except Invalid as error:
+            raise Invalid(form_errors.field_messages(error.errors, reason="why")) from None
+
+    await rule_effects.report(call.hub, await call.hub.store.transact(add), call.viewer)
+
+
+@routes.post(PATH + "/unblock", allow=RECENTLY_AUTHENTICATED)
+@_form("Unblock releases", "Rule removed.", "id=Rule")
+async def unblock(call: Call) -> None:
+    """Remove one of the organization's own rules."""
+    await call.hub.store.transact(
+        organization_rules.unblock,
+        call.origin,
+        call.path["repository"],
+        form_text(call, "id"),
+        call.now,
     )
 
 

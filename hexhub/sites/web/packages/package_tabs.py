@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from cluster import NoLeader
 from hexhub.derived import table_scans
-from hexhub.domain.accounts import approvals_eligibility, permissions, viewers
+from hexhub.domain.accounts import approvals_eligibility, job_publishers, permissions, viewers
 from hexhub.domain.catalog import (
     declared_sources,
     downloads,
@@ -23,7 +23,6 @@ from hexhub.domain.publishing import import_history, reviewers, secret_scans
 from hexhub.domain.publishing.releases import REASONS
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.package_sources import PackageSource
-from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import NotFound
 from hexhub.formats.packages.version import sort_key
 from hexhub.http.call import Call
@@ -222,6 +221,7 @@ async def _manage(
     if not values["may_manage"]:
         raise NotFound
     package = found.package
+    rules = call.hub.registry.filtered.rules.for_repository(package.repository)
     shortages = await table_scans.read_in_thread(
         call.hub.store, reviewers.find_ci_shortages, package.repository, package.name
     )
@@ -229,7 +229,11 @@ async def _manage(
         return {
             "owners": _owners(view, package),
             "protected_owner": owners.protected_owner(view, call.actor, package),
-            "publishers": publishers.of_package(view, package.repository, package.name),
+            "publishers": job_publishers.list_covering(view, package.repository, package.name),
+            "is_administrator": permissions.has_access(
+                view, call.actor, package.repository, "admin"
+            ),
+            "blocks": rules.denying_any_version(package.name),
             "issuers": trusted_publishing_form.selectable_issuers(view),
             "approvers": approvals_eligibility.approvers(view, package.repository, package.name),
             "ci_shortages": shortages,

@@ -74,6 +74,8 @@ async def publish(probe):
             await probe.delete(release + part)
     await probe.post(f"{MANAGE}/retire", RETIREMENT | {"version": "1.0.0"})
     await probe.post(f"{MANAGE}/unretire", {"version": "1.0.0"})
+    await probe.post(f"{MANAGE}/block", {"release": "1.0.0"})
+    await probe.post(f"{MANAGE}/unblock", {"id": "deny sec == 1.0.0"})
     await probe.post(f"{MANAGE}/secret-scan", {"secret_scan_ignore": "test/**"})
     await probe.post("/follow/acme/sec", {"kind": "feed"})
     await probe.post("/git/acme/sec/git-upload-pack", b"0000")
