@@ -8,6 +8,8 @@ from typing import NamedTuple
 from hexhub.actions.catalog import visible_releases
 from hexhub.derived import time_slices
 from hexhub.domain.accounts.viewers import Viewer
+from hexhub.domain.projects.lock_findings import CheckedRelease
+from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import Malformed
 from hexhub.formats.packages.version import is_stable, sort_key
@@ -34,23 +36,34 @@ class _Candidates(NamedTuple):
 
 
 async def find(
-    hub: Hub, viewer: Viewer, in_scope: Callable[[str], bool], locked: Iterable[Locked]
+    hub: Hub,
+    viewer: Viewer,
+    in_scope: Callable[[str], bool],
+    locked: Iterable[Locked],
+    checked: Iterable[CheckedRelease] = (),
 ) -> dict[Locked, Latest]:
     """Return the newest release for each locked one that is neither retired nor blocked.
 
-    As in `mix hex.outdated`, pre-releases count only for a locked pre-release.
+    As in `mix hex.outdated`, pre-releases count only for a locked pre-release. The packages that `checked`
+    has loaded are not read again.
     """
     packages: dict[tuple[str, str], _Candidates] = {}
     found: dict[Locked, Latest] = {}
+    loaded = {(each.release.organization, each.release.name): each.known for each in checked}
     async for each in time_slices.iterate(dict.fromkeys(locked)):
         if (name := each[:2]) not in packages:
-            packages[name] = await _list_candidates(hub, viewer, in_scope, *name)
+            packages[name] = await _list_candidates(hub, viewer, in_scope, *name, loaded.get(name))
         found[each] = _select(packages[name], each[2])
     return found
 
 
 async def _list_candidates(
-    hub: Hub, viewer: Viewer, in_scope: Callable[[str], bool], repository: str, name: str
+    hub: Hub,
+    viewer: Viewer,
+    in_scope: Callable[[str], bool],
+    repository: str,
+    name: str,
+    known: KnownPackage | None,
 ) -> _Candidates:
     vendor, source = hub.upstreams.get(repository), hub.source_of(repository, name)
     if not in_scope(vendor.row.organization if vendor else repository):
@@ -58,7 +71,7 @@ async def _list_candidates(
     if (mirror := hub.upstreams.mirror(repository)) and (
         vendor or source is PackageSource.UPSTREAM
     ):
-        return await _of_mirrored(mirror, name)
+        return await _of_mirrored(mirror, known or await mirror.releases.cached_package(name))
     if source is not PackageSource.HOSTED:
         return _Candidates([])
     listed = (await visible_releases.hosted_releases(hub, viewer, repository, name)).all
@@ -69,8 +82,7 @@ async def _list_candidates(
     )
 
 
-async def _of_mirrored(mirror: Mirror, name: str) -> _Candidates:
-    known = await mirror.releases.cached_package(name)
+async def _of_mirrored(mirror: Mirror, known: KnownPackage) -> _Candidates:
     verdicts = await mirror.verdicts.of_package(known, download=False)
     active = [each.version for each in known.releases.values() if not each.retired]
     allowed = [each for each in active if not verdicts.blocks(each)] if verdicts.blocked else active

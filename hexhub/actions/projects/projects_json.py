@@ -170,7 +170,7 @@ async def serialize_details(
         (each.release.organization, each.release.name, each.release.version)
         for each in report.releases
     ]
-    latest = await latest_versions.find(hub, viewer, in_scope, locked)
+    latest = await latest_versions.find(hub, viewer, in_scope, locked, report.releases)
     with hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
         names = [each.ref for each in projects.branches(view, lock.organization, lock.project)]

@@ -11,6 +11,7 @@ from datetime import datetime
 
 from hexhub.domain.catalog import resolver
 from hexhub.domain.rules import license_rules
+from hexhub.domain.rules.known_package import KnownPackage
 from hexhub.domain.rules.release_rules import SEVERITIES, Verdict
 from hexhub.errors import Malformed
 from hexhub.formats.advisories.advisory_ids import alias_groups, normalize_id
@@ -100,6 +101,8 @@ class CheckedRelease:
     signature_failure: str | None = None
     is_unconfirmed: bool = False
     is_hosted: bool = False
+    known: KnownPackage | None = field(default=None, compare=False, repr=False)
+    """The upstream package that the check loaded, which saves a second lookup."""
 
     @property
     def worst(self) -> str | None:

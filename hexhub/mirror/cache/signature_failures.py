@@ -101,11 +101,11 @@ class SignatureFailures:
 
         The time counts from the last valid response, because an idle hub notices a failure late.
         """
-        if self._reported_at(path) is not None:
-            return True
-        if (since := self._own_since(path)) is None:
-            return False
         row = self._index.get(path)
+        if row is not None and row.failure_reported_at is not None:
+            return True
+        if (row and row.signature_failed_at is None) or (since := self._own_since(path)) is None:
+            return False
         return self._now() - (self._validated_at(row) if row else since) >= TOLERATED_FOR
 
     def current(self) -> dict[str, datetime]:

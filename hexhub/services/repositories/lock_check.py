@@ -31,7 +31,7 @@ from hexhub.domain.projects.lock_findings import (
     Finding,
 )
 from hexhub.domain.rules import release_rules
-from hexhub.domain.rules.known_package import State
+from hexhub.domain.rules.known_package import KnownPackage, State
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.domain.rules.release_rules import ALLOWED, Blocked, Verdict
 from hexhub.domain.rules.upstream_names import is_fork, is_unchecked_import
@@ -96,6 +96,7 @@ class RegistryFacts:
     """Whether this private package took a name that the upstream already had."""
     original: fork_advisories.Original | None = None
     verdict: Verdict = ALLOWED
+    known: KnownPackage | None = None
     blocked: Blocked = field(default_factory=dict)
     """The blocked releases of an upstream package, if the locked one needs an update."""
 
@@ -233,6 +234,7 @@ class LockCheck:
             signature_failure=facts.signature_failure,
             is_unconfirmed=facts.is_unconfirmed and facts.not_checked is None,
             is_hosted=facts.own,
+            known=facts.known,
         )
 
     def _absence(
@@ -501,6 +503,7 @@ async def _from_status(
         is_unconfirmed=row is not None and not mirror.trust.is_confirmed(row),
         flagged=flagged,
         verdict=ALLOWED if is_unchecked else found.verdict,
+        known=known,
         blocked=blocked,
     )
 

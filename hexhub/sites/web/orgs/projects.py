@@ -194,7 +194,7 @@ async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Respon
         (each.release.organization, each.release.name, each.release.version)
         for each in report.releases
     ]
-    latest = await latest_versions.find(call.hub, call.viewer, in_scope, locked)
+    latest = await latest_versions.find(call.hub, call.viewer, in_scope, locked, report.releases)
     outdated = [
         each for each, key in zip(report.releases, locked, strict=True) if latest[key].is_newer
     ]
