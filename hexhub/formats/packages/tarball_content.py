@@ -6,10 +6,8 @@ from hexhub.errors import Malformed
 from hexhub.formats.crypto.checksum import sha256
 from hexhub.formats.packages import tarball
 
-GENERATED_FIELDS = frozenset(
-    {"build_env", "files", "source_url", "source_url_pattern", "source_ref", "source_directory"}
-)
-"""Clients derive these from their own version, the packed files, and the settings of the docs."""
+GENERATED_FIELDS = ("build_env", "files", "source_")
+"""Prefixes of the fields that clients derive from their version, the files and the checkout."""
 EXECUTABLE = 0o100
 
 
@@ -27,7 +25,7 @@ def _declared(data: bytes) -> dict[str, object]:
     return {
         name: value
         for name, value in fields
-        if name not in GENERATED_FIELDS and value not in (None, "", [], {})
+        if not name.startswith(GENERATED_FIELDS) and value not in (None, "", [], {})
     }
 
 

@@ -263,7 +263,8 @@ async def test_every_metadata_field_is_compared(hub, mara):
     (row,), (current,) = rows(hub, s.StagedRelease), rows(hub, s.Package)
     replace = msgspec.structs.replace
     for field in s.PackageMeta.__struct_fields__:
-        value = {str: "x", tuple: ("x",), dict: {"x": "y"}}[type(getattr(row.meta, field))]
+        values = {str: "x", tuple: ("x",), dict: {"x": "y"}, type(None): s.DeclaredSource(ref="x")}
+        value = values[type(getattr(row.meta, field))]
         changed = replace(row, meta=replace(row.meta, **{field: value}))
         assert metadata_changes.compare(current, row.release, changed), field
     dependency = s.Requirement(repository="acme", package="a", app="a", requirement="1.0.0")
