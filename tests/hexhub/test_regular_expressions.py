@@ -25,6 +25,7 @@ METHOD_OF = {
     "webhooks.py:HOSTS": "fullmatch",
     "lockfile.py:_ERLANG_TOKEN": "match",
     "image_proxy.py:SIGNATURES": "match",
+    "tar_stream.py:_INTEGER": "fullmatch",
     "version.py:_PESSIMISTIC": "fullmatch",
 }
 """How patterns are applied that are used under another name. The default is `search`."""
