@@ -53,8 +53,8 @@ class Package(Record, kw_only=True):
     """When it was submitted, if the name could not be checked then."""
     yields: bool = False
     """Whether a later check found an older upstream package of this name, which takes precedence."""
-    forked: bool = False
-    """Whether it was a fork when its name exception last changed; see `upstream_names.is_fork`."""
+    forked: bool | None = None
+    """Whether it was created as a fork. None if its name was unchecked, or 0.12.0 stored it."""
     meta: PackageMeta = msgspec.field(default_factory=PackageMeta)
     trusted_only: bool = False
     """Whether only trusted publishers may release it."""

@@ -98,6 +98,7 @@ def put(
             name=name,
             clash=clash,
             unchecked_at=(staged_at or now) if clash == "unchecked" else None,
+            forked=upstream_names.is_new_fork(tx, repository, name, clash),
             trusted_only=publishing_rules.get_rules(tx, repository, name).trusted_only,
             created_at=now,
             updated_at=now,

@@ -49,24 +49,27 @@ def _is_hosted(view: View, name: str) -> bool:
     return next(view.find(Package, "name", name), None) is not None
 
 
-def is_fork(view: View, package: Package) -> bool:
-    """Whether a package took a name that the upstream already had.
+def is_new_fork(view: View, repository: str, name: str, clash: str) -> bool | None:
+    """Return `Package.forked` for a package that is being created."""
+    if clash == "exists" or view.get(AllowedName, name, repository) is not None:
+        return True
+    return None if clash == "unchecked" else False
 
-    Publishing it needed an earlier exception, unless the name could not be checked. An upstream
-    package that took the name later is unrelated, or an imitation.
+
+def is_fork(view: View, package: Package) -> bool | None:
+    """Whether a package took a name that the upstream already had, or None if no row shows it.
+
+    An upstream package that took the name later is unrelated, or an imitation.
     """
     if package.clash == "none":
         return False
+    if package.forked is not None:
+        return package.forked
     allowed = view.get(AllowedName, package.name, package.repository)
-    was_allowed = allowed is not None and allowed.created_at <= package.created_at
-    return was_allowed or package.yields or package.forked
-
-
-def _retain_fork(tx: Transaction, repository: str, name: str) -> None:
-    """Call before changing an exception, whose date may be the only evidence of a fork."""
-    package = tx.get(Package, repository, name)
-    if package is not None and not package.forked and is_fork(tx, package):
-        tx.put(msgspec.structs.replace(package, forked=True))
+    if package.yields or (allowed is not None and allowed.created_at <= package.created_at):
+        return True
+    # A later or missing exception proves nothing, because it may have been replaced or removed.
+    return None if package.clash == "exists" else False
 
 
 def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
@@ -247,7 +250,6 @@ def allow(
     """Allow a name to be published in a repository although the upstream has it."""
     check_exception(tx, repository, name, wins)
     row = AllowedName(name=name, repository=repository, wins=wins, created_at=now)
-    _retain_fork(tx, repository, name)
     tx.put(row)
     former = tx.get(FormerName, name)
     if former is not None and former.state == SERVED:  # the exception decides from now on
@@ -265,7 +267,6 @@ def disallow(tx: Transaction, origin: Origin, repository: str, name: str, now: d
     row = tx.get(AllowedName, name, repository)
     if row is None:
         raise NotFound(f"{repository}/{name} was not allowed")
-    _retain_fork(tx, repository, name)
     tx.delete(row)
     _renew_date(tx, name, now)
     _record(tx, origin, "name.disallow", now, name=name, repository=repository)

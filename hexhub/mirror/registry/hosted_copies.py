@@ -75,6 +75,12 @@ class HostedCopies:
         is_listed = listed is not None and version in listed.versions
         return wire.RegistryRelease(version if is_listed else without_suffix(version), b"")
 
+    async def is_newer(self, name: str, than: datetime) -> bool:
+        """Whether the cached entry dates every upstream release after a time."""
+        entry = await self._cached_entry(name)
+        dates = [each.published_at for each in entry.releases] if entry else []
+        return bool(dates) and all(each is not None and each > than for each in dates)
+
     async def list_affected(self, name: str) -> frozenset[str]:
         """Return the versions for which the cached lists show an advisory."""
         listed = await self._cached_listing(name)

@@ -27,12 +27,19 @@ class Original:
     stale_since: datetime | None
 
 
-async def load(store: Store, copies: HostedCopies, name: str, version: str) -> Original:
-    """Look up the original of a fork's release. Raises HubError."""
+async def load(
+    store: Store, copies: HostedCopies, name: str, version: str, undecided_since: datetime | None
+) -> Original | None:
+    """Look up the original of a fork's release. Raises HubError.
+
+    An undecided package counts as a fork, unless the upstream's package is provably newer.
+    """
     release = await copies.find_original(name, version)
     entry = await copies.add_upstream_flags(
         RegistryPackage(name, PUBLIC, (release,)), needs_lists=True
     )
+    if undecided_since and await copies.is_newer(name, undecided_since):
+        return None
     with store.view() as view:
         stored = _list_stored(view, name, release.version)
     findings = [

@@ -93,7 +93,9 @@ class RegistryFacts:
     inherited: Sequence[Finding] = ()
     """The original's advisories: the stored ones for a private copy, and all for a fork."""
     is_fork: bool = False
-    """Whether this private package took a name that the upstream already had."""
+    """Whether this private package took, or may have taken, a name that the upstream had."""
+    undecided_since: datetime | None = None
+    """When the package was created, if only the upstream's dates show whether it is a fork."""
     original: fork_advisories.Original | None = None
     verdict: Verdict = ALLOWED
     known: KnownPackage | None = None
@@ -366,8 +368,9 @@ class LockCheck:
                 as_of, original = await copies.stale_since(locked.name, facts.release), None
                 if facts.is_fork:
                     original = await fork_advisories.load(
-                        self._store, copies, locked.name, locked.version
+                        self._store, copies, locked.name, locked.version, facts.undecided_since
                     )
+                if original is not None:
                     inherited, as_of = original.findings, original.stale_since
             loaded = replace(
                 facts,
@@ -437,7 +440,7 @@ class LockCheck:
             )
             rules, now = self._rules.for_repository(repository), self._rules.now()
             verdict = hosted_verdicts.of_release(view, rules, repository, name, locked.version, now)
-            is_private_fork = bool(hosted and repository != PUBLIC and is_fork(view, hosted))
+            forked = is_fork(view, hosted) if hosted and repository != PUBLIC else False
         release = package.releases[0] if package else None
         is_ours = release is not None and not lock_findings.checksum_differs(locked, release)
         has_namesake = bool(mirror and hosted and hosted.clash == "exists")
@@ -451,7 +454,13 @@ class LockCheck:
             )
             clash = hosted.clash if hosted and release and is_suspect else None
             return RegistryFacts(
-                package, release, True, clash, is_fork=is_private_fork, verdict=verdict
+                package,
+                release,
+                True,
+                clash,
+                is_fork=forked is not False,
+                undecided_since=hosted.created_at if hosted and forked is None else None,
+                verdict=verdict,
             )
         if repository != PUBLIC:
             return RegistryFacts(own=True, verdict=verdict)

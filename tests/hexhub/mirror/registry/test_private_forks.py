@@ -1,10 +1,13 @@
 """A private fork inherits the original's advisories in the gate."""
 
 import json
+from datetime import timedelta
 
 import pytest
+from msgspec.structs import replace
 
 from hexhub.formats.repository.registry_values import Severity
+from hexhub.schema import Package
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
 from tests.hexhub.mirror.releases.outages import unavailable
 from tests.hexhub.packages import package
@@ -75,9 +78,32 @@ async def test_rules_do_not_block_the_fork(world):
     assert (await world.user.get("/repos/acme/tarballs/jason-1.0.0.tar")).status == 200
 
 
+async def store_without_marker(world, name):
+    """Leave the row as 0.12.0 stores it."""
+    await world.node.hub.hub.store.transact(
+        lambda tx: tx.put(replace(tx.get(Package, "acme", name), forked=None))
+    )
+
+
+@pytest.mark.parametrize("has_marker", [True, False])
+async def test_a_move_hides_no_advisory(world, has_marker):
+    await world.node.hub.organization("beta", world.user)
+    assert (await world.node("package", "allow", "acme/jason", "--wins", "own")).code == 0
+    await publish(world, "jason", "1.0.0")
+    if not has_marker:
+        await store_without_marker(world, "jason")
+    await world.advance(minutes=2)
+    assert (await world.node("package", "allow", "beta/jason", "--wins", "own")).code == 0
+    assert (await world.node("package", "move", "acme/jason", "beta")).code == 0
+    assert await gate(world.user, "beta/jason", "1.0.0") == {"advisory"}
+
+
+@pytest.mark.parametrize("has_marker", [True, False])
 @pytest.mark.parametrize("change", ["allow acme/jason --wins own", "disallow acme/jason"])
-async def test_a_changed_exception_hides_no_advisory(world, change):
+async def test_a_changed_exception_hides_no_advisory(world, change, has_marker):
     await fork(world, "1.0.0")
+    if not has_marker:
+        await store_without_marker(world, "jason")
     await world.advance(minutes=2)
     assert (await world.node("package", *change.split())).code == 0
     assert await gate(world.user, "acme/jason", "1.0.0") == {"advisory"}
@@ -90,10 +116,13 @@ async def test_an_outage_makes_the_check_incomplete(world):
     assert await gate(world.user, "acme/jason", "1.0.0") == {"incomplete"}
 
 
-async def test_a_later_upstream_namesake_is_no_original(world):
+@pytest.mark.parametrize("has_marker", [True, False])
+async def test_a_later_upstream_namesake_is_no_original(world, has_marker):
     await publish(world, "ledger", "1.0.0")
+    if not has_marker:
+        await store_without_marker(world, "ledger")
     await world.advance(days=2)
-    world.upstream.publish("ledger", "1.0.0")
+    world.upstream.publish("ledger", "1.0.0", age=timedelta(0))
     world.upstream.set_advisories("ledger", "1.0.0", Severity.CRITICAL)
     await world.advance(days=2)
     await world.node.hub.hub.mirror.names.check_names()
