@@ -36,7 +36,9 @@ MIX_SELECTOR = "selector.exs"
 - Dependabot's parser runs `mix run` before it configures Hex. It also fetches any file whose name
   is a literal argument of `Code.eval_file`.
 - `mix new` loads the umbrella, and omits the child's `config_path` after an error.
-- `hex_metadata.config` marks an unpacked package, which Nix builds as the top project.
+- Nix and Gleam compile a package as the top project, with `--no-deps-check`. `hex_metadata.config`
+  cannot identify that: Gleam does not write it, and a fork that is copied from `deps` has it.
+- A command that needs no profile may be an alias that fetches, so Hex is offline for it.
 """
 REBAR3_SELECTOR = "selector.script"
 EMBEDDED = (

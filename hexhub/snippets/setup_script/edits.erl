@@ -4,10 +4,10 @@
 %%% safe position was found. Its `kind` is `required`, `recommended` or `organization`, or one of
 %%% conversion.erl. Each question's edits are planned after the earlier ones were applied.
 
-offer_selectors([], Names, Dir, _, _) ->
+offer_selectors([], _, Names, Dir, _, _) ->
     print("~nNext, run this in each project that does not select the hub yet:~n~n  ~ts~n",
           [lists:join(" ", [saved_command(Dir), "setup" | Names])]);
-offer_selectors(Folders, Names, Dir, #{organizations := Organizations} = Profile, Options) ->
+offer_selectors(Folders, Before, Names, Dir, #{organizations := Organizations} = Profile, Options) ->
     %% Any user can add you to an organization, so several are never listed by default.
     Listed =
         case {Names, Organizations} of
@@ -29,7 +29,9 @@ offer_selectors(Folders, Names, Dir, #{organizations := Organizations} = Profile
     offer_former_removal(Folders, Dir, Profile, Options),
     IsDeclined orelse offer_organization(Folders, Listed, Dir, Profile, Options),
     Required = lists:uniq([File || #{kind := required, file := File} <- Remaining]),
-    Required == [] orelse is_machine_wide(Dir) orelse
+    IsComplete = Required == [] orelse is_machine_wide(Dir),
+    IsComplete orelse describe_commit(Folders, Before),
+    IsComplete orelse
         fail("The profile was saved, but the setup is incomplete. Add the lines above to ~ts, and run it again.~n"
              "~tsFor a job that must not change the project, add --machine.",
              [lists:join(", ", Required), ["To accept every offered line, add --yes. " || IsDeclined]]).

@@ -125,11 +125,10 @@ setup(Arguments, Dir, Options) ->
     Folders = [Folder || is_laptop(Dir, Options), Folder <- choose_directories(Dir, Options)],
     Before = file_contents(Folders),
     case is_laptop(Dir, Options) of
-        true -> offer_selectors(Folders, Names, Dir, New, Options);
+        true -> offer_selectors(Folders, Before, Names, Dir, New, Options);
         false -> [warn("~ts", [Problem]) || Problem <- other_hub_problems(active_selectors(default_projects()))]
     end,
     is_laptop(Dir, Options) andalso describe_nested_projects(Dir),
-    [warn("~ts", [about(Folder, Warning)]) || {Folder, Warning} <- in_each(Folders, fun(Projects) -> unpacked_warnings(Projects) end)],
     FindProblems = fun(Projects) -> project_problems(Projects, Dir, New) ++ unlisted_organization_problems(Projects, New) end,
     Result =
         case in_each(Folders, FindProblems) of

@@ -15,14 +15,8 @@ describe_selection(Projects, Dir) ->
         {_, []} -> print("This project has the former selector lines, which still work. To replace them, run: ~ts", [saved_command(Dir)]);
         _ -> warn("~ts lacks the current lines for editors and CI. To add them, run: ~ts", [hd(Unprotected), saved_command(Dir)])
     end,
-    [warn("~ts", [Warning]) || Warning <- unpacked_warnings(Selecting)],
     [warn("Git does not track ~ts, so a clone would lack the selector. Run: ~ts", [File, git_add([File])])
      || File <- untracked_selectors(Projects)].
-
-%% A fork that was copied from `deps` has this file.
-unpacked_warnings(Projects) ->
-    [format("Delete ~ts. It marks an unpacked package, in which mix does not stop without a profile.", [Marker])
-     || #{tool := mix, file := File} <- Projects, Marker <- [beside(File, "hex_metadata.config")], filelib:is_regular(Marker)].
 
 %% `git commit -a` omits them. A clone without mix.exs builds nothing.
 untracked_selectors(Projects) ->

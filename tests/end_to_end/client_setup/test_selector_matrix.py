@@ -255,18 +255,22 @@ def test_a_dependency_evaluates_nothing_even_with_its_consumers_deps_path(bare):
 
 
 def test_an_unpacked_package_builds_without_a_profile_and_otherwise_uses_it(bare):
-    """Nix builds it as the top project, and a fork is copied from `deps`."""
+    """Nix and Gleam build it as the top project, and a fork is copied from `deps`."""
     bare.check_out("unpacked", "")
-    bare.run("touch hex_metadata.config; mix compile --no-deps-check")
+    bare.run("mix compile --no-deps-check --no-load-deps; touch hex_metadata.config")
     assert bare.requests == []
-    for script in ("mix hex.user auth", PUBLISH, f"HEX_API_KEY={PERSONAL} {PUBLISH}"):
-        output = bare.try_run(f"{script} <<< $'y\\ny\\ny\\ny'")
-        assert ("published" in output.text, bare.requests) == (False, []), output.text
-    assert "no-hub-profile.invalid" in bare.run("mix hex.config api_url")
+    for script in ("mix deps.get", "mix hex.user auth", f"HEX_API_KEY={PERSONAL} {PUBLISH}"):
+        bare.assert_stopped(script)
 
     bare.copy_profile()
     bare.enter("shop").assert_fetches("touch hex_metadata.config; mix deps.get")
-    assert "Delete hex_metadata.config" in bare.run(f"{SAVED} status")
+
+
+def test_no_exception_to_the_stop_lets_a_project_fetch_from_hexpm(bare):
+    bare.assert_stopped("DEPENDABOT=false mix deps.get")
+    replace_in(bare.directory / "mix.exs", "app: :", 'aliases: [format: ["deps.get"]], app: :')
+    output = bare.try_run("mix format")
+    assert ("offline" in output.text, bare.requests) == (True, []), output.text
 
 
 def test_with_the_profile_off_no_sign_in_or_source_reaches_any_api(bare):

@@ -19,7 +19,8 @@ TEST_COMMANDS = """
 command(["projects"], _, _) -> [print("~ts ~ts", [F, S]) || #{file := F, selector := S} <- projects()];
 command(["edit" | Names], Dir, Options) ->
     Profile = #{key => nil, organizations => [utf8(N) || N <- Names]},
-    offer_selectors(choose_directories(Dir, Options), [], Dir, Profile, Options);
+    Folders = choose_directories(Dir, Options),
+    offer_selectors(Folders, file_contents(Folders), [], Dir, Profile, Options);
 command(["added"], _, _) -> print("~ts", [describe_undo()]);
 command(["nested"], Dir, _) -> describe_nested_projects(Dir);
 command(["crash", Secret], _, _) -> hex_repositories(#{key => Secret});
