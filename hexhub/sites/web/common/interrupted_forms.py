@@ -26,6 +26,7 @@ MAX_AGE_S = 3600
 SIZE_MAX = 3500
 """Browsers limit a cookie to 4 KB."""
 UNPACKED_MAX = 64 * 1024
+PER_PAGE = ("once", "origin_page", "return", "shown", "target")
 
 
 class Interrupted(msgspec.Struct, array_like=True):
@@ -90,9 +91,14 @@ def save(call: Call, response: StreamResponse) -> None:
 def forget(call: Call, response: StreamResponse, fields: dict[str, str]) -> None:
     """Withdraw the offer of the form that this request has submitted with these fields."""
     saved, url = _read(call), call.request.raw_path
-    others = [each for each in saved if (each.url, each.fields) != (url, fields)]
+    others = [each for each in saved if (each.url, _input(each.fields)) != (url, _input(fields))]
     if others != saved:
         _write(call, response, others)
+
+
+def _input(fields: dict[str, str] | None) -> dict[str, str] | None:
+    """The user may enter the same values on a new page, whose hidden fields differ."""
+    return fields and {name: value for name, value in fields.items() if name not in PER_PAGE}
 
 
 def _write(call: Call, response: StreamResponse, saved: list[Interrupted]) -> None:

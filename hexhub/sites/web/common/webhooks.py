@@ -41,7 +41,7 @@ HUB_GROUPS = (
     ("rule.*", "Rules"),
     ("backup.*", "Backups"),
 )
-ADD_FORM = forms.Form("Add webhook", fields="url=URL, format, which=Events, event:*")
+ADD_FORM = forms.Form("Add webhook", fields="format, which=Events, event:*", secrets={"url": "URL"})
 ACTS = {
     "test": ("Send test event", "Delivery queued."),
     "on": ("Enable webhook", "Webhook enabled."),

@@ -259,7 +259,7 @@ def _page(call: Call) -> str:
 
 @routes.post(ONE, allow=SIGNED_IN)
 @forms.Form("Revoke acceptance", REVOKED, "advisory, project", page=_page, when="act=revoke")
-@forms.Form("Remove project", "Project removed.", page=_page, when="act=remove")
+@forms.Form("Remove project", "Project removed.", "count=", page=_page, when="act=remove")
 @forms.Form("Remove branch or tag", fields="ref", page=_page, when="act=remove-ref")
 @forms.Form("Accept advisory", "The advisory was accepted.", ACCEPTANCE_FIELDS, page=_page)
 async def change(call: Call) -> StreamResponse:
@@ -267,6 +267,10 @@ async def change(call: Call) -> StreamResponse:
     name, act = _organization(call, "write"), form_text(call, "act")
     lock, store = _lock(call), call.hub.store
     if act == "remove":
+        with store.view() as view:  # the question counted the lock files
+            count = str(len(projects.branches(view, name, lock.project)))
+        if form_text(call, "count") not in ("", count):
+            raise targets.Outdated
         while await store.transact(
             projects.remove, call.origin, name, lock.project, None, call.now
         ):

@@ -314,6 +314,7 @@ async def test_a_form_takes_effect_once(ada, name):
     case = CASES[name]
     await ada.prepare(case)
     before, spent = ada.actions(), len(ada.rows(SpentToken))
+    secrets = SECRETS | ({"url"} if case.pattern.endswith("/webhooks") else set())
     if case.invalid:
         url, fields = await ada.fill(case, case.invalid)
         refused = await ada.post(url, fields)
@@ -321,7 +322,7 @@ async def test_a_form_takes_effect_once(ada, name):
         assert len(ada.rows(SpentToken)) == spent
         assert re.search(r'aria-invalid="true"|banner bad', refused.text)
         assert_no_secret(refused, fields)
-        unshown = {*IDENTITY, "confirm", "confirm_lockout", *SECRETS}
+        unshown = {*IDENTITY, "confirm", "confirm_lockout", *secrets}
         lost = [
             name
             for name, value in fields.items()
@@ -332,7 +333,7 @@ async def test_a_form_takes_effect_once(ada, name):
 
     url, page = await ada.interrupt(case)
     fields = page.form(url).fields
-    for secret in SECRETS & fields.keys():
+    for secret in secrets & fields.keys():
         assert fields[secret] == ""
         fields[secret] = (await ada.fill(case))[1][secret]
     spent = len(ada.rows(SpentToken))

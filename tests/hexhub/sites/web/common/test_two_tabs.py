@@ -210,5 +210,30 @@ async def test_a_second_webhook_for_a_url_needs_a_confirmation(hub, browser):
     await add()
     question = await add()
     assert (question.status, len(rows(hub, Hook))) == (422, 1)
-    await browser.submit(question, "/admin/webhooks")
+    await browser.submit(question, "/admin/webhooks", url="https://ci.example.org/a")
+    assert len(rows(hub, Hook)) == 2
+
+
+async def test_typing_an_interrupted_change_again_withdraws_its_offer(browser):
+    older = await browser.get("/orgs")
+    await sign_in_again(browser)
+    await browser.submit(older, "/orgs", name="north")
+    assert NOT_SAVED in (await browser.get("/packages")).text
+    own_form = re.findall(
+        r'name="once" value="([^"]+)"', (page := await browser.get("/orgs")).text
+    )[-1]
+    await browser.submit(page, "/orgs", name="north", once=own_form)
+    assert NOT_SAVED not in (await browser.get("/packages")).text
+
+
+async def test_no_page_repeats_the_url_of_a_webhook(hub, browser):
+    hooks, url = "/orgs/acme/webhooks", "https://ci.example.org/hook/T0KEN-of-the-channel"
+    older = await browser.get(hooks)
+    await sign_in_again(browser)
+    offer = await browser.open((await browser.submit(older, hooks, url=url)).location)
+    assert (NOT_SAVED in offer.text, url in offer.text) == (True, False)
+    await browser.submit(offer, hooks, url=url)
+    question = await browser.send(hooks, hooks, url=url)
+    assert ("Add another webhook" in question.text, url in question.text) == (True, False)
+    await browser.submit(question, hooks, url=url)
     assert len(rows(hub, Hook)) == 2

@@ -152,3 +152,14 @@ async def test_both_key_forms_offer_the_project_permission(hub, browser):
             for p in key.permissions
         ]
     assert granted == [("project", "acme/shop")] * 2
+
+
+async def test_removing_a_project_spares_a_lock_file_that_its_question_did_not_count(hub, browser):
+    shop = f"{BASE}/shop"
+    page = await browser.get(shop)
+    assert 'name="count" value="2"' in page.text
+    lock = mix_lock({"acorn": "1.0.0"})
+    await (await hub.key("mara", "api")).put(f"/api{shop}/lock?ref=v1", data=lock)
+    await browser.submit(page, shop, act="remove", count="2")
+    assert (await browser.get(f"{shop}?ref=v1")).status == 200
+    assert (await browser.send(shop, shop, act="remove", count="3")).location == BASE
