@@ -53,17 +53,17 @@ async def publish_copy(world, node, is_identical=True):
 
 
 @pytest.mark.parametrize("is_identical", [True, False])
-async def test_only_an_identical_private_copy_has_the_advisories(world, is_identical):
+async def test_a_private_copy_and_a_fork_have_the_advisories(world, is_identical):
     node = await world.start("hub")
     mara = await publish_copy(world, node, is_identical)
     world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)
     await world.advance(minutes=10)
     await poll(node)
-    assert await gate(mara, "acme/oak", "1.0.0") == {"advisory" if is_identical else "passed"}
+    assert await gate(mara, "acme/oak", "1.0.0") == {"advisory"}
 
 
-@pytest.mark.parametrize(("is_identical", "status"), [(True, 503), (False, 200)])
-async def test_a_private_copy_is_unconfirmed_after_a_day(world, is_identical, status):
+@pytest.mark.parametrize("is_identical", [True, False])
+async def test_a_private_copy_is_unconfirmed_after_a_day(world, is_identical):
     node = await world.start("hub")
     mara = await publish_copy(world, node, is_identical)
     assert await gate(mara, "acme/oak", "1.0.0") == {"passed"}
@@ -71,7 +71,7 @@ async def test_a_private_copy_is_unconfirmed_after_a_day(world, is_identical, st
     await world.advance(hours=23)
     assert (await mara.post("/api/check?fail=high", data=COPY_LOCK)).status == 200
     await world.advance(hours=2)
-    assert (await mara.post("/api/check?fail=high", data=COPY_LOCK)).status == status
+    assert (await mara.post("/api/check?fail=high", data=COPY_LOCK)).status == 503
 
 
 @pytest.mark.parametrize("has_lists", [True, False])
@@ -104,7 +104,7 @@ async def test_the_project_list_marks_an_unconfirmed_or_unchecked_release(world,
 
 @pytest.mark.parametrize(
     ("cached", "is_identical", "status"),
-    [("versions", True, 503), ("packages/oak", True, 422), ("packages/oak", False, 200)],
+    [("versions", True, 503), ("packages/oak", True, 422), ("packages/oak", False, 422)],
 )
 async def test_an_offline_hub_uses_any_cached_evidence(world, cached, is_identical, status):
     world.upstream.set_advisories("oak", "1.0.0", Severity.CRITICAL)

@@ -42,7 +42,8 @@ def of_owner(row: Row) -> int:
 
 
 def is_guarded_write(row: Row) -> bool:
-    return row.method != "GET" and row.path not in OPEN_TO_ALL
+    """Listing an organization's rules needs the permission to change them."""
+    return (row.method != "GET" or row.path.endswith("/rules")) and row.path not in OPEN_TO_ALL
 
 
 def needs_no_permission(row: Row) -> bool:
