@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from posixpath import join, normpath
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 import msgspec
 
@@ -32,7 +32,7 @@ def parse(metadata: Mapping[str, object]) -> DeclaredSource | None:
         )
         and (not url or _URL.fullmatch(url))
         and (not pattern or _is_pattern(pattern))
-        and ".." not in f"{ref}/{directory}".split("/")
+        and ".." not in unquote(f"{url}/{ref}/{directory}/{pattern}").split("/")
     )
     if not (is_valid and (url or pattern)):
         return None

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from hexhub.errors import Malformed
 from hexhub.formats.packages.tar_stream import BLOCK, Header, Kind, read_tar
-from hexhub.formats.text.quoted import quoted
+from hexhub.formats.text.quoted import SHOWN_MAX, quoted
 
 SIZE_MAX = 134_217_728  # bytes of entry data
 HEADERS_SIZE_MAX = 134_217_728  # bytes of a tar that are not entry data
@@ -206,7 +206,8 @@ def _exceeded_limit(header: Header, position: int, depth: int) -> str:
         problem = f"has a PAX {header.invalid_number} record that is not a number"
     else:
         return ""
-    return f"{quoted(header.name)} {problem}"
+    name = header.name  # `quoted` would cut off the file's own name
+    return f"{quoted(name if len(name) <= SHOWN_MAX else f'{name[:40]}…{name[-50:]}')} {problem}"
 
 
 def _segments(header: Header) -> list[str]:

@@ -35,12 +35,15 @@ def check_public_choice(state: dict[str, bool]) -> Iterator[Finding]:
 
 def check_client_limits(report: dict[str, Any]) -> Iterator[Finding]:
     """Report stored releases whose locked builds will fail after a client upgrade."""
-    if rows := report["releases"]:
-        named = (
-            f"{row['package']} {row['version']} ({row['problem']})" for row in rows[:SHOWN_MAX]
+    by_package: dict[str, list[dict[str, Any]]] = {}
+    for row in report["releases"]:
+        by_package.setdefault(row["package"], []).append(row)
+    for package, rows in by_package.items():
+        versions = ", ".join(row["version"] for row in rows[:SHOWN_MAX])
+        more = f" and {len(rows) - SHOWN_MAX} more" * (len(rows) > SHOWN_MAX)
+        message = (
+            f"newer Hex clients cannot unpack {package} {versions}{more}: {rows[0]['problem']}"
         )
-        more = f", and {len(rows) - SHOWN_MAX} more" * (len(rows) > SHOWN_MAX)
-        message = f"newer Hex clients cannot unpack these releases: {', '.join(named)}{more}"
         fix = "publish a version within the limits, update its dependents, and retire the old one"
         yield Finding("packages", "note", message, fix, "client_limits")
     if count := report["unchecked"]:

@@ -24,7 +24,7 @@ from hexhub.storage.unpacked import Pack
 DOCS_WAIT_S = 1.0
 # The sanitizer does not escape quotes in text, so a code sample can contain `href="`.
 _LINK = re.compile(
-    r'(?P<tag><a(?: (?:title|id)="[^"]*+"){0,2}) href="(?P<url>/[^"?#]*+)'
+    r'(?P<tag><a(?: (?:title|id|lang)="[^"]*+"){0,3}) href="(?P<url>/[^"?#]*+)'
     r'(?:\?outside=(?P<outside>[^"#]*+))?(?P<fragment>#[^"]*+)?"'
 )
 
@@ -61,11 +61,12 @@ async def resolve(call: Call, release: Release, pack: Pack, html: str, *, is_hos
 
     has_guide: Callable[[str], object] = docs_fallback.may_have
     if await package_links.offload(call, len(html), may_need_docs):
-        has_guide = await _guide_test(call, release, is_hosted=is_hosted)
+        has_guide = await _guide_test(call, release, source, is_hosted=is_hosted)
 
     def replace(link: re.Match[str]) -> str:
         path = find_missing(link)
-        if path is None or (docs_fallback.may_have(path) and has_guide(path)):
+        is_shadowed = pack.find(unquote(link["url"].removeprefix(base)))
+        if path is None or (not is_shadowed and docs_fallback.may_have(path) and has_guide(path)):
             url: str | None = link["url"]  # the page of a missing file redirects to its guide
         else:
             url = declared_sources.file_url(source, path) if source else None
@@ -74,7 +75,9 @@ async def resolve(call: Call, release: Release, pack: Pack, html: str, *, is_hos
     return await package_links.offload(call, len(html), partial(_LINK.sub, replace, html))
 
 
-async def _guide_test(call: Call, release: Release, *, is_hosted: bool) -> Callable[[str], object]:
+async def _guide_test(
+    call: Call, release: Release, source: DeclaredSource | None, *, is_hosted: bool
+) -> Callable[[str], object]:
     """A page does not wait for documentation. Until that is available, it may have any guide."""
     mirror = call.hub.mirror
     if (
@@ -82,7 +85,7 @@ async def _guide_test(call: Call, release: Release, *, is_hosted: bool) -> Calla
         and mirror
         and release.version not in mirror.cached.docs_versions(release.package)
     ):
-        return lambda path: release.has_docs
+        return lambda path: release.has_docs and source is None  # a source cannot lead to a 404
     try:
         docs = await docs_fallback.open_docs(
             call, release, is_hosted=is_hosted, max_wait_s=DOCS_WAIT_S

@@ -11,7 +11,6 @@ from typing import Any
 from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup, escape
 
-from hexhub.domain.catalog import declared_sources
 from hexhub.errors import NotFound
 from hexhub.formats.text import source_text
 from hexhub.formats.text.control_characters import for_source
@@ -20,7 +19,7 @@ from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering.renderer import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
 from hexhub.sites.shared.catalog import visibility
-from hexhub.sites.shared.content import docs_fallback, file_links, packed_files, readmes
+from hexhub.sites.shared.content import docs_fallback, packed_files, readmes
 from hexhub.sites.shared.content.docs_fallback import IMAGE_TYPES
 from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.sites.shared.urls.url_quoting import quote_path
@@ -120,12 +119,7 @@ async def _redirect_to_docs(
     if not docs_fallback.may_have(path):
         return None
     if (found := await docs_fallback.find(call, shown, release, path)) is None:
-        # The README of a mirrored package links here until its documentation is cached.
-        source = (
-            None if shown.ours else await file_links.find_source(call, release, is_hosted=False)
-        )
-        url = source and declared_sources.file_url(source, path)
-        return pages.redirect(url, status=302) if url else None
+        return None
     base = package_paths.docs_path(release.repository, release.package, release.version)
     return pages.redirect(base + quote_path(found[1].path), status=302)
 

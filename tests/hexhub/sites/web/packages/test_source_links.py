@@ -16,7 +16,7 @@ SOURCE = {"source_url": REPOSITORY, "source_ref": "ledger/v1", "source_directory
 BLOB, FILES = f"{REPOSITORY}/blob/ledger/v1", "/packages/ledger/1.0.0/files"
 TEXT = b"""[file](lib/a.ex#L1) [folder](lib/) [guide](guides/intro.md#start "Title")
 [other](CONTRIBUTING.md#a) [script](<bin/a b.sh>) [up](../../LICENSE) [root](/Makefile)
-[beyond](../../../../issues) `<a href="/packages/ledger/1.0.0/files/sample">`
+[shared](../CHANGELOG.md) [beyond](../../../../issues) `<a href="/packages/ledger/1.0.0/files/sample">`
 """
 
 
@@ -45,10 +45,11 @@ async def test_a_missing_file_leads_to_its_guide_or_else_to_the_source(hub, mara
         "script": f"{BLOB}/libs/ledger/bin/a%20b.sh",
         "up": f"{BLOB}/LICENSE",
         "root": f"{BLOB}/Makefile",
+        "shared": f"{BLOB}/libs/CHANGELOG.md",
         "beyond": "",
     }
     assert await links(Browser(hub), query) == expected
-    docs = docs_archive({"index.html": b"", "intro.html": b""})
+    docs = docs_archive({"index.html": b"", "intro.html": b"", "changelog.html": b""})
     await mara.post("/api/packages/ledger/releases/1.0.0/docs", data=docs)
     guide = f"{FILES}/guides/intro.md"
     assert await links(Browser(hub), query) == expected | {"guide": f"{guide}#start"}
@@ -59,7 +60,7 @@ async def test_a_missing_file_leads_to_its_guide_or_else_to_the_source(hub, mara
 async def test_without_a_source_no_link_leads_to_a_404(hub, mara):
     await mara.publish(ledger())
     found = {label: url for label, url in (await links(Browser(hub))).items() if url}
-    assert found.keys() == {"file", "folder", "up"}
+    assert found.keys() == {"file", "folder", "up", "shared"}
     assert {(await Browser(hub).get(url)).status for url in found.values()} == {200}
 
 
@@ -79,8 +80,11 @@ async def test_the_page_and_the_api_show_the_source_as_text(hub, mara):
 @pytest.mark.extended
 async def test_a_mirrored_package_links_to_the_source_in_its_tarball(pair):
     assert (await pair.author.publish(ledger(**SOURCE))).status == 201
+    docs = docs_archive({"index.html": b""})
+    await pair.author.post("/api/packages/ledger/releases/1.0.0/docs", data=docs)
     assert (await pair.hub.nobody.get("/tarballs/ledger-1.0.0.tar")).status == 200
     assert (await links(Browser(pair.hub)))["other"] == f"{BLOB}/libs/ledger/CONTRIBUTING.md#a"
+    assert (await Browser(pair.hub).get(f"{FILES}/other.md")).status == 404  # no open redirect
 
 
 @pytest.mark.parametrize(
@@ -91,6 +95,7 @@ async def test_a_mirrored_package_links_to_the_source_in_its_tarball(pair):
         {"source_url": f"{REPOSITORY}?token=secret"},
         {"source_url": [REPOSITORY]},
         {"source_ref": "../../../other/repository"},
+        {"source_url": f"{REPOSITORY}/%2e%2e/%2e%2e/other/repository"},
         {"source_ref": "v1\n"},
         {"source_directory": "a" * 2049},
         {"source_url_pattern": "https://%{path}/file"},
