@@ -432,9 +432,8 @@ class SourceClient:
                     if status == 200:
                         return status, await _read_body(response, size_max, gzipped=gzipped)
                     if status not in RETRY_STATUSES:
-                        self._refusal = refusal_messages.extract(
-                            status, response.headers, credential
-                        )
+                        sent = response.request_info.headers.get("Authorization", credential)
+                        self._refusal = refusal_messages.extract(status, response.headers, sent)
                         return status, b""
                     reason = f"HTTP {status} for {urlsplit(url).path}"
                     limited, delay_s = status == 429, requested_delay_s(status, response.headers)

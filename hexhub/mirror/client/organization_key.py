@@ -22,6 +22,8 @@ from hexhub.runtime.outbound import http_client
 HEXPM_REPOSITORY, HEXPM_API = "https://repo.hex.pm", "https://hex.pm/api"
 EXCHANGE_INTERVAL_S = 60.0
 """The least time between two exchanges, so that a revoked key causes no flood of them."""
+FAILURE_PAUSE_S = 5.0
+"""The requests that waited for a failed exchange share its error."""
 RENEW_BEFORE_S = 60.0
 TIMEOUT_S = 10.0
 REPLY_SIZE_MAX = 64 << 10
@@ -51,6 +53,7 @@ class OrganizationKey:
         self._api_url, self._organization, self._key = api_url, organization, key
         self._monotonic = monotonic
         self._token, self._valid_until, self._exchanged_at = "", -math.inf, -math.inf
+        self._failure, self._failed_at = "", -math.inf
         self._exchanging = asyncio.Lock()
 
     def _authorization(self) -> str:
@@ -89,7 +92,16 @@ class OrganizationKey:
             return self._authorization() != refused
 
     async def _exchange(self, client: http_client.Client) -> _Token | None:
-        """Return None if the API refuses the key. An outage raises, because it is no refusal."""
+        """Return None if the API refuses the key. Any other failure raises ClientError."""
+        if self._monotonic() - self._failed_at >= FAILURE_PAUSE_S:
+            try:
+                return await self._request_token(client)
+            except (ClientError, OSError, http_client.TooLarge, *DECODE_ERRORS) as error:
+                self._failure, self._failed_at = str(error) or "timeout", self._monotonic()
+        origin = URL(self._api_url).origin()
+        raise ClientError(f"cannot exchange the key at {origin} ({self._failure})")
+
+    async def _request_token(self, client: http_client.Client) -> _Token | None:
         form = {
             "grant_type": "client_credentials",
             "client_secret": self._key,
@@ -101,15 +113,13 @@ class OrganizationKey:
             asyncio.timeout(TIMEOUT_S),
             client.open("POST", url, headers=_JSON, data=form) as reply,
         ):
-            if reply.status == 429 or reply.status >= 500:
-                raise ClientError(
-                    f"the exchange of the key at {url} returned status {reply.status}"
-                )
-            with suppress(http_client.TooLarge, *DECODE_ERRORS):
-                return msgspec.json.decode(
-                    await http_client.read(reply, REPLY_SIZE_MAX), type=_Token
-                )
-        return None
+            status, body = reply.status, await http_client.read(reply, REPLY_SIZE_MAX)
+        if status == 200:
+            return msgspec.json.decode(body, type=_Token)
+        # A server without the exchange returns 404. A proxy's 403 says nothing about the key.
+        if status in (400, 401, 404):
+            return None
+        raise ClientError(f"status {status}")
 
     async def find_owner_type(self, client: http_client.Client) -> str | None:
         """Return `user` or `organization`, or None if the API does not report the key's owner."""

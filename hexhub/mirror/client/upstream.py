@@ -316,6 +316,10 @@ class Upstream:
         key = self.settings.organization_key
         return await key.find_owner_type(self._client) if key else None
 
+    def _credential_of(self, response: ClientResponse) -> str | None:
+        """The key or the token that a refusal may quote."""
+        return response.request_info.headers.get("Authorization", self.settings.auth_key)
+
     def _circuit(self, site: Site, path: str) -> SiteCircuit:
         if _is_installer(site, path):
             return self.installer_circuit
@@ -380,7 +384,7 @@ class Upstream:
             return "the upstream has requested a pause (Retry-After)"
         async with self._open("GET", "repo", path, etag) as reply:
             status = reply.status
-            message = self._refusals.record(status, reply.headers, self.settings.auth_key)
+            message = self._refusals.record(status, reply.headers, self._credential_of(reply))
             is_page = status == 200 and reply.content_type == "text/html"
             if is_page and (await reply.content.read(64)).lstrip().startswith(b"<"):
                 return f"a web page was returned for /{path}, probably by a proxy or web filter"
@@ -595,7 +599,7 @@ class Upstream:
         status = response.status
         if status == 200:
             return
-        message = self._refusals.record(status, response.headers, self.settings.auth_key)
+        message = self._refusals.record(status, response.headers, self._credential_of(response))
         if status in GONE:
             raise AccessDenied(upstream_message=message) if status == 403 else NotFound
         if status in (401, 402) and self.name != PUBLIC:

@@ -73,9 +73,17 @@ async def test_a_wrong_key_is_exchanged_once_and_an_outage_is_no_refusal(world):
     for _ in range(2):
         assert "the key is wrong" in (await add(world, key="wrong")).err
     assert world.vendor.requests[EXCHANGE] == 1
-    world.vendor.statuses[EXCHANGE] = 503
-    failed = await add(world)
-    assert (failed.code, "key is wrong" in failed.err, LICENSE in failed.err) == (5, False, False)
+    for count, status in enumerate((503, 429, 403), start=2):
+        world.vendor.statuses[EXCHANGE] = status
+        for failed in (await add(world), await add(world)):
+            assert (failed.code, "key is wrong" in failed.err, LICENSE in failed.err) == (
+                5,
+                False,
+                False,
+            )
+            assert f"cannot exchange the key at {world.url} (status {status})" in failed.err
+        assert world.vendor.requests[EXCHANGE] == count
+        world.hub.clock.ahead += timedelta(minutes=1)
     del world.vendor.statuses[EXCHANGE]
     assert (await add(world)).code == 0
 
