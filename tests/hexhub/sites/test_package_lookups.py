@@ -32,7 +32,8 @@ EXCEPTIONS = {
     "actions/rules/advisory_effects.py _affected_releases": "only hub administrators import",
     "actions/rules/name_changes.py reserve": "only hub administrators reserve names",
     "actions/rules/rule_effects.py _advisory_ids": "only hub administrators manage rules",
-    "actions/rules/rule_effects.py _resolve": "only hub administrators manage rules",
+    "actions/rules/rule_effects.py report": "is unrestricted only for hub administrators",
+    "actions/rules/rule_effects.py review": "only hub administrators review rules",
     "actions/rules/rule_effects.py _known_versions": "only hub administrators manage rules",
     "actions/rules/blocked_dependencies.py _Search": "only hub administrators manage rules",
     "sites/shared/content/archives.py viewer": "test mode has no access control under /repo",
@@ -43,6 +44,9 @@ EXCEPTIONS = {
     "actions/projects/projects_git.py verify": "reads expired releases too, after may_see",
     "sites/shared/content/scoped_search.py _ScopeLoader": "looks up only the names that VisibleLists selects",
     "actions/catalog/cached_lists.py hidden_among": "only removes names from a list",
+    "sites/web/packages/manage.py block": "follows the check of the organization's admin role",
+    "sites/web/packages/manage.py retire": "uses the row only after the retirement was authorized",
+    "sites/web/packages/manage.py _confirm_retirement": "follows require_owner",
     "sites/web/packages/package.py render_page": "reads the index state of the package that it found",
 }
 

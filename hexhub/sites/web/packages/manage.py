@@ -133,12 +133,16 @@ async def block(call: Call) -> None:
         if not version or tx.get(Release, repository, name, version) is None:
             raise Invalid({"release": "choose a version"})
         terms = name, f"== {version}", form_text(call, "why")
+        before = {each.id for each in tx.scan(Rule, repository)}
         try:
-            return organization_rules.block(tx, call.origin, repository, *terms, call.now)
+            rule = organization_rules.block(tx, call.origin, repository, *terms, call.now)
         except Forbidden as error:
             raise Invalid({"release": str(error)}) from None
         except Invalid as error:
             raise Invalid(form_errors.field_messages(error.errors, reason="why")) from None
+        if rule.id in before:  # another tab has blocked it
+            raise targets.Outdated
+        return rule
 
     await rule_effects.report(call.hub, await call.hub.store.transact(add), call.viewer)
 

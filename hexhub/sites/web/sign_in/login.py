@@ -361,7 +361,7 @@ def _is_from_own_page(call: Call) -> bool:
     """
     if "Sec-Fetch-Site" in call.request.headers:
         return browser_sessions.is_same_origin(call)
-    return bool(form_text(call, "account"))
+    return call.hub.url.startswith("http://") and bool(form_text(call, "account"))
 
 
 @sign_out_routes.post("/logout", allow=ANYONE)
