@@ -85,7 +85,7 @@ def add(
             raise Malformed("; ".join(problems))
     except Malformed as error:
         raise Failed(f"invalid advisory: {error}", ExitCode.INVALID) from None
-    value = options.request("POST", "/advisories", body={"advisories": [record]})
+    value = options.request("POST", "/advisories", body={"advisories": [record], "partial": True})
     matched = value["matched"].get(id, [])
     result = {"id": id, "matched": matched, "warnings": list(value["warnings"].values())}
     effect = abbreviate(matched) or "no known release"

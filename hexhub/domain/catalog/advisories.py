@@ -57,10 +57,16 @@ def put(
     now: datetime,
     hub_url: str = "",
     source: str = statements.ADMINISTRATOR,
+    is_partial: bool = False,
 ) -> list[str]:
-    """Store an administrator's or the feed's records. Returns the IDs of the changed advisories."""
+    """Store an administrator's or the feed's records. Returns the IDs of the changed advisories.
+
+    A partial record changes only the packages that it names, not their whole repositories.
+    """
     upstreams = [(row.name, row.url) for row in tx.scan(NamedUpstream)]
-    stated = [(each.id, _statement(tx, each, source, upstreams, hub_url)) for each in entries]
+    stated = [
+        (each.id, _statement(tx, each, source, upstreams, hub_url, is_partial)) for each in entries
+    ]
     return add_statements(tx, origin, [(id, each) for id, each in stated if each], now)
 
 
@@ -70,15 +76,16 @@ def put_and_explain(
     entries: Sequence[osv.Vulnerability],
     now: datetime,
     hub_url: str,
+    is_partial: bool = False,
 ) -> tuple[list[str], dict[str, str]]:
     """Like `put`, and also describe, by ID, the effects that an administrator may not expect."""
     before = {each.id: tx.get(Advisory, each.id) for each in entries}
-    changed = put(tx, origin, entries, now, hub_url)
+    changed = put(tx, origin, entries, now, hub_url, is_partial=is_partial)
     upstreams = [(row.name, row.url) for row in tx.scan(NamedUpstream)]
     warnings = {}
     for entry in entries:
         earlier, row = before[entry.id], tx.get(Advisory, entry.id)
-        statement = _statement(tx, entry, statements.ADMINISTRATOR, upstreams, hub_url)
+        statement = _statement(tx, entry, statements.ADMINISTRATOR, upstreams, hub_url, is_partial)
         if earlier is None or row is None or statement is None:
             continue
         if contradicted := statements.contradicted_packages(row, statement):
@@ -104,12 +111,13 @@ def put_and_explain(
 
 
 def _entered_packages(row: Advisory, other: AdvisoryStatement) -> set[str]:
-    """The affected packages that an administrator may have named, except those of `other`."""
+    """The affected packages that an administrator may have named in other repositories."""
     entered = (
         each for each in row.statements if each.source in (statements.ADMINISTRATOR, UNKNOWN_SOURCE)
     )
-    names = {one.name for each in entered for one in each.affected}
-    return names.intersection(row.packages) - {one.name for one in other.affected}
+    own = {one.repository for one in other.affected}
+    names = {one.name for each in entered for one in each.affected if one.repository not in own}
+    return names.intersection(row.packages)
 
 
 def _list_names(names: Collection[str]) -> str:
@@ -155,12 +163,13 @@ def _statement(
     source: str,
     upstreams: Sequence[package_urls.Upstream],
     hub_url: str,
+    is_partial: bool,
 ) -> AdvisoryStatement | None:
     """Convert a record, or return None if it states nothing about Hex."""
     before = view.get(Advisory, entry.id)
     entry = _resolved(entry, before, upstreams, hub_url)
     if entry.affected:
-        scope = {_scope_of(one) for one in entry.affected}
+        scope = {_scope_of(one, is_partial) for one in entry.affected}
     elif entry.other_ecosystem and before is not None:
         scope = {PUBLIC}
     elif entry.withdrawn_at is not None and not entry.other_ecosystem:
@@ -172,10 +181,10 @@ def _statement(
     return statements.from_record(entry, source, scope)
 
 
-def _scope_of(one: osv.Affected) -> str:
+def _scope_of(one: osv.Affected, is_partial: bool) -> str:
     """An unknown URL may be a vendor's, whose record must not clear the public packages."""
-    if one.repository == PUBLIC and one.location not in (None, *package_urls.HEXPM):
-        return f"{PUBLIC}/{one.package}"
+    if is_partial or (one.repository == PUBLIC and one.location not in (None, *package_urls.HEXPM)):
+        return f"{one.repository}/{one.package}"
     return one.repository
 
 

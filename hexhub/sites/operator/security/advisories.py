@@ -41,14 +41,20 @@ async def read_advisories(given: list[Any]) -> list[osv.Vulnerability]:
     returns="""{read: int, changed: [str], warnings: {'*': str}, problems: [str],
     matched: {'*': [str]}, withdrawn: [str]}"""
 )
-async def put(call: Call, *, advisories_: list[Any]) -> object:
+async def put(call: Call, *, advisories_: list[Any], partial: bool | None) -> object:
     """Store the advisories in `advisories`: all of them, or none when one is invalid.
 
-    `matched` has up to 100 known releases that each affects.
+    `matched` has up to 100 known releases that each affects. With `partial`, a record changes only
+    the packages that it names.
     """
     entries = await read_advisories(advisories_)
     changed, warnings = await call.hub.store.transact(
-        advisories.put_and_explain, operator_origin(call), entries, call.now, call.hub.url
+        advisories.put_and_explain,
+        operator_origin(call),
+        entries,
+        call.now,
+        call.hub.url,
+        bool(partial),
     )
     ids = [each.id for each in entries]
     names = {one.package for each in entries for one in each.affected}

@@ -92,6 +92,15 @@ async def test_an_advisory_is_added_once_and_can_be_corrected(node):
     assert await findings(node) == [{"passed"}, {"advisory"}]
 
 
+async def test_an_advisory_is_extended_to_another_package(node):
+    await node.mara.publish(package("web", "1.0.0"), repository="acme")
+    for name in ("acme/core", "acme/web", "acme/core"):
+        added = await add(node, name, "< 1.1.0", "--id", "X-1")
+        assert (added.code, added.err) == (0, "")
+        assert await findings(node) == [{"advisory"}, {"passed"}]
+    assert await gate(node.mara, "acme/web", "1.0.0") == {"advisory"}
+
+
 async def test_a_wrong_name_is_reported(node):
     for name in ("core", "acme/cor"):
         assert "Did you mean pkg:hex/acme/core?" in (await add(node, name)).err
