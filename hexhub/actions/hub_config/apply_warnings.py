@@ -14,6 +14,7 @@ from hexhub.actions.rules import rule_effects
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import managed_members, memberships, viewers
 from hexhub.domain.catalog.typed_packages import SPELLING_SEARCHES_MAX, Intent, PackageResolver
+from hexhub.domain.core import name_patterns
 from hexhub.domain.core.typed_names import Match, similar
 from hexhub.domain.hub_config import member_entries
 from hexhub.domain.hub_config.config_items import SSO_EXEMPTION, SSO_REQUIREMENT, Name
@@ -68,7 +69,9 @@ def _review_packages(view: View, changes: list[Change]) -> dict[int, Match]:
     positions = {
         each.name[:2]: at
         for at, each in enumerate(changes)
-        if each.sign != "-" and each.kind.startswith(("package ", "publisher"))
+        if each.sign != "-"
+        and each.kind.startswith(("package ", "publisher"))
+        and not name_patterns.is_pattern(each.name[1])
     }
     if not positions:
         return {}

@@ -25,8 +25,9 @@ from hexhub.domain.catalog import (
     publishing_rules,
     quotas,
 )
-from hexhub.domain.core import audit, audit_params
+from hexhub.domain.core import audit, audit_params, change_notices, name_patterns
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.lifecycle import moved_settings
 from hexhub.domain.operations import batches, locks
@@ -68,6 +69,14 @@ def move(
     operation = MovePackage(repository=repository, name=name, target=target)
     locks.require_free(tx, *operation.locks)  # an earlier move changes what `_check` finds
     _check(tx, repository, name, target, now)
+    for row in job_publishers.list_covering(tx, repository, name):
+        if name_patterns.is_pattern(row.package):
+            text = (
+                f"Jobs of {row.about or row.issuer} can create {repository}/{name} again, "
+                f"through the publisher for {repository}/{row.package}."
+            )
+            step = "Before the next release, remove it from that job, or change its organization."
+            change_notices.add(tx, ChangeNotice(NoticeKind.REMAINING_PUBLISHER, text, step))
     return batches.start(tx, origin, operation, now)
 
 

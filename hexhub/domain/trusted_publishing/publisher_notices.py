@@ -33,6 +33,12 @@ def report_addition(tx: Transaction, row: Publisher) -> None:
     change_notices.add(tx, Lookup(NoticeKind.BROADER_PUBLISHER, partial(_find_broader, added=row)))
 
 
+def report_restriction(tx: Transaction, repository: str, package: str) -> None:
+    """Name the patterns that bypass the publishers of a restricted package."""
+    lookup = Lookup(NoticeKind.BROADER_PUBLISHER, _find_bypasses, (repository, package))
+    change_notices.add(tx, lookup)
+
+
 def report_repetition(tx: Transaction, row: Publisher) -> None:
     """Note that an addition changed nothing, because it does not reset the pinned IDs."""
     text = f"This publisher already exists as {row.id}, and is unchanged."
@@ -84,17 +90,20 @@ def _find_lockout(view: View, repository: str, target: str) -> Iterator[ChangeNo
 
 
 def _find_broader(view: View, added: Publisher) -> Iterator[ChangeNotice]:
+    is_pattern = name_patterns.is_pattern(added.package)
     for row in job_publishers.list_overlapping(view, added.repository, added.package):
         grant = grants.from_publisher(view, row)
         has_added_packages = name_patterns.covers(row.package, added.package)
         admits_added_jobs = row.issuer == added.issuer and _covers(row, added)
-        if has_added_packages and admits_added_jobs and not _covers(added, row):
+        is_narrower_pattern = is_pattern and row.package != added.package
+        is_restricted = is_narrower_pattern or not _covers(added, row)
+        if has_added_packages and admits_added_jobs and is_restricted:
             yield ChangeNotice(
                 NoticeKind.BROADER_PUBLISHER,
                 f"A broader publisher still matches jobs without the new restrictions: {grant.name}.",
                 f"To remove it, run: {grant.command}",
             )
-        elif name_patterns.is_pattern(added.package) and not admits_added_jobs:
+        elif is_pattern and not admits_added_jobs:
             # Tightening a pattern, or adding a second source for it, bypasses nothing.
             is_looser = row.issuer == added.issuer and _covers(added, row)
             if is_looser or not has_added_packages:
@@ -104,6 +113,27 @@ def _find_broader(view: View, added: Publisher) -> Iterator[ChangeNotice]:
                     f"one: {grant.name}.",
                     "To prevent that, replace it with a longer prefix or the same restrictions.",
                 )
+        elif not is_pattern and not admits_added_jobs:
+            yield from _describe_bypass(view, row, [added])
+
+
+def _find_bypasses(view: View, repository: str, package: str) -> Iterator[ChangeNotice]:
+    rows = job_publishers.list_covering(view, repository, package)
+    if named := [row for row in rows if row.package == package]:
+        for row in rows:
+            yield from _describe_bypass(view, row, named)
+
+
+def _describe_bypass(view: View, row: Publisher, named: list[Publisher]) -> Iterator[ChangeNotice]:
+    """Warn about a pattern that admits jobs which a package's own publishers do not."""
+    is_admitted = any(each.issuer == row.issuer and _covers(each, row) for each in named)
+    if name_patterns.is_pattern(row.package) and not is_admitted:
+        yield ChangeNotice(
+            NoticeKind.BROADER_PUBLISHER,
+            f"Other jobs can also publish {row.repository}/{named[0].package}, through a pattern: "
+            f"{grants.from_publisher(view, row).name}.",
+            "To prevent that, replace the pattern with a prefix that the package's name lacks.",
+        )
 
 
 def _find_remaining(

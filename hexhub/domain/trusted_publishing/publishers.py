@@ -474,6 +474,11 @@ def restrict(
     current = publishing_rules.trusted_only(tx, repository, package)
     # The restriction belongs to the name: it can precede the first release and outlive the last.
     if row is None and not (current or of_package(tx, repository, package)):
+        if job_publishers.list_covering(tx, repository, package):
+            raise NotFound(
+                f"{repository}/{package} is not published: "
+                "check the name, or first publish it or add a publisher for that name"
+            )
         raise NotFound
     if row is None and repository == PUBLIC and not origin.operator:
         raise NotFound
@@ -481,6 +486,8 @@ def restrict(
         raise Invalid({"only": "add a publisher first, or no one could publish"})
     if current != only:
         save_restriction(tx, origin, repository, package, only, now)
+    if only:
+        publisher_notices.report_restriction(tx, repository, package)
 
 
 def save_restriction(

@@ -93,6 +93,7 @@ async def change(call: Call) -> StreamResponse:
             reassignment.revoke_fetch, call.origin, *where, found.name, call.now
         )
         return pages.redirect(here)
+    package = package.removeprefix(f"{found.name}/")  # the spelling of the CLI and of notices
     try:
         publisher = await trusted_publishing_form.add(call, found.name, package)
     except Invalid as error:

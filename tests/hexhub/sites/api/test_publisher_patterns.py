@@ -131,6 +131,30 @@ async def test_adding_a_pattern_names_the_publishers_that_it_bypasses(mara, ci, 
     assert "publisher remove 'acme/*'" in (await node(*add, "acme/ledger", *strict)).err
 
 
+async def test_restricting_a_package_names_a_pattern_of_another_source(mara, ci, node):
+    await add_publisher(mara, "acme/*", SOURCE)
+    add = ("publisher", "add", "--issuer", "ci", "--claim")
+    for command in ((*add, "repository=acme/pay"), ("publisher", "only")):
+        (warning,) = (await node(*command, "acme/pay")).err.splitlines()
+        assert f"also publish acme/pay, through a pattern: {SOURCE} for acme/*" in warning
+    assert (await node(*add, f"repository={SOURCE}", "acme/web")).err == ""
+    assert (await node("publisher", "only", "acme/web")).err == ""
+
+
+async def test_hub_yaml_warns_only_about_a_remaining_broader_pattern(mara, ci, node, tmp_path):
+    async def apply(target):
+        publishers = {target: [{"issuer": "ci", "claims": {"repository": SOURCE}}]}
+        (file := tmp_path / "hub.yaml").write_text(
+            json.dumps({"organizations": {"acme": {"publishers": publishers}}})
+        )
+        done = await node("apply", "-f", str(file))
+        return done.out + done.err
+
+    assert "warning" not in await apply("bill*")
+    narrowed = await apply("billing_*")
+    assert ("publisher remove 'acme/bill*'" in narrowed, "no effect" in narrowed) == (True, False)
+
+
 async def test_approvals_and_immutable_releases_apply(hub, mara, ci, node):
     await add_publisher(mara, "acme/*", "acme/core")
     assert await publish(await ci.key(), "acme/ledger") == 201
@@ -161,8 +185,10 @@ async def test_a_pattern_satisfies_a_required_publisher(mara, ci, node):
     assert await publish(mara, "acme/ledger") == 201
     id = (await add_publisher(mara, "acme/*", SOURCE)).rpartition("/")[2]
     assert (await node("publisher", "only", "acme/*")).code == 5
-    assert (await node("publisher", "only", "acme/ledgr")).code == 3
-    assert (await node("publisher", "only", "acme/ledger")).code == 0
+    unknown = await node("publisher", "only", "acme/ledgr")
+    assert (unknown.code, "first publish it" in unknown.err) == (3, True)
+    restricted = await node("publisher", "only", "acme/ledger")
+    assert (restricted.code, restricted.err) == (0, "")
     assert await publish(mara, "acme/ledger", "1.1.0") == 403
     assert await publish(await ci.key(repository=SOURCE), "acme/ledger", "1.1.0") == 201
     removed = await node("publisher", "remove", "acme/*", id)
@@ -217,6 +243,7 @@ async def test_a_moved_package_changes_patterns(hub, mara, ci, node):
     moved = await node("package", "move", "acme/ledger", "beta")
     assert f"{SOURCE} of acme/*" in moved.out
     assert "beta/libraries" in moved.out
+    assert f"Jobs of {SOURCE} can create acme/ledger again" in moved.err
     assert await publish(job, "beta/ledger", "1.1.0") == 401
     assert await publish(job, "acme/second") == 201
 

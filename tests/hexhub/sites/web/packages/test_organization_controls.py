@@ -50,12 +50,12 @@ async def test_a_rule_of_the_hub_has_no_button(hub, ada):
     assert (refused.status, "is in effect" in refused.text) == (422, True)
 
 
-@pytest.mark.parametrize("pattern", ["*", "co*"])
+@pytest.mark.parametrize("pattern", ["*", "co*", "acme/co*"])
 async def test_a_pattern_is_added_on_the_organizations_page(hub, ada, pattern):
     path = "/orgs/acme/publishers"
     await ada.send(path, path, issuer="github", package=pattern, sources="acme/libraries")
     for page in (await ada.get(TAB), await as_owner(hub)):
-        assert f"Covers acme/{pattern}" in page.text
+        assert f"Covers acme/{pattern.removeprefix('acme/')}" in page.text
         assert f"{MANAGE}/unpublisher" not in page.text
     await ada.send(path, path)
     assert "Covers acme/" not in (await ada.get(TAB)).text
