@@ -120,6 +120,7 @@ class StagedResult(Record, kw_only=True):
     version: str
     kind: str
     status: str
+    has_docs: bool = False
     checksum: bytes
     approval_checksum: bytes
     staged_at: datetime

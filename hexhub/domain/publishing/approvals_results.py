@@ -30,6 +30,7 @@ def describe(row: StagedRelease, status: str, now: datetime) -> StagedResult:
         version=row.version,
         kind=DOCS if row.docs_only else RELEASE,
         status=status,
+        has_docs=bool(docs),
         checksum=docs if row.docs_only else tarball,
         approval_checksum=sha256(tarball + docs + f"{row.staged_at.timestamp():.6f}".encode()),
         staged_at=row.staged_at,

@@ -62,6 +62,7 @@ def _render_status(call: Call, result: StagedResult) -> dict[str, object]:
     docs = "/docs" if result.kind == approvals_results.DOCS else ""
     return {
         "status": result.status,
+        "has_docs": result.has_docs,  # the manual's release loop expects it after `status`
         "name": result.package,
         "version": result.version,
         "kind": result.kind,

@@ -7037,6 +7037,9 @@ components:
         status:
           type: string
           enum: [staged, approved, rejected, expired]
+        has_docs:
+          type: boolean
+          description: Whether the upload includes documentation.
         name:
           type: string
         kind:

@@ -157,3 +157,29 @@ def test_another_hex_version_repeats_a_workload_identity_release(node, mara, mon
     done = monorepo.run(publish.format("billing_api"), "oldest", **variables)
     assert done.code == 0, done.text
     assert monorepo.stored("billing_api")[0] == package
+
+
+def test_the_loop_requires_staged_docs_and_leaves_a_pending_review_alone(node, monorepo):
+    node.create_organization("beta", admin="mara")
+    node.command("org", "publishing", "beta", "--approvals", "1")
+    (project,) = monorepo.write("core")
+    loop = monorepo.loops(["core"])[1].replace("organization=acme", "organization=beta")
+    page, secret = "<p>core 1.0.0</p>", '#{System.get_env("HEX_API_KEY")}'
+    replace_in(project / "mix.exs", page, secret)
+    failed = monorepo.run(loop, HUB_PUBLISH_KEY=monorepo.key)
+    assert (failed.code, "has no docs: retry" in failed.text) == (1, True), failed.text
+
+    replace_in(project / "mix.exs", secret, page)
+    done = monorepo.run(loop, HUB_PUBLISH_KEY=monorepo.key)
+    assert done.code == 0, done.text
+    staged = node.request("GET", "/api/repos/beta/staged", key=monorepo.key).body
+    assert b"core" in staged
+    replace_in(project / "mix.exs", page, "<p>another build</p>")
+    done = monorepo.run(loop, HUB_PUBLISH_KEY=monorepo.key)
+    assert (done.code, "Skipped" in done.text) == (0, True), done.text
+    assert node.request("GET", "/api/repos/beta/staged", key=monorepo.key).body == staged
+
+    node.command("package", "reject", "beta/core", "1.0.0", "--reason", "Broken")
+    done = monorepo.run(loop, HUB_PUBLISH_KEY=monorepo.key)
+    assert (done.code, "it was rejected" in done.text) == (0, True), done.text
+    assert node.request("GET", "/api/repos/beta/staged", key=monorepo.key).body == b"[]"
