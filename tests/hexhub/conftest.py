@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from hexhub.domain.publishing import admission
 from tests.hexhub import hubs, mirrors
 from tests.hexhub.governed import GovernedPackage
 from tests.hexhub.hubs import SERVING_MODES, Person, TestHub
@@ -107,3 +108,12 @@ async def pair(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterato
     async with mirrors.mirroring(tmp_path, upstream_keys) as running:
         yield running
         assert not running.hub.faults, running.hub.faults[0]
+
+
+@pytest.fixture
+def without_client_limits(monkeypatch):
+    """Publish releases that only an import or an earlier HexHub release can store."""
+    checks = tuple(
+        each for each in admission.CHECKS if each[0] is not admission._check_client_limits
+    )
+    monkeypatch.setattr(admission, "CHECKS", checks)

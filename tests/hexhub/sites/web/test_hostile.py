@@ -14,6 +14,8 @@ from tests.hexhub.hubs import Person, Response, TestHub
 from tests.hexhub.packages import crafted, metadata
 from tests.support.packages import docs_archive, tarball
 
+pytestmark = pytest.mark.usefixtures("without_client_limits")
+
 NAMES = (
     "plain.txt",
     "a b & c.txt",
