@@ -112,7 +112,7 @@ def reader(
 def test_public_packages_are_fetched_and_checked(reader: Reader, path: str, label: str) -> None:
     name = f"public{path.replace('/', '-')}"
     project = reader.project(name, DEPENDENCY)
-    machine = reader.machine(name, project, HUB_KEY=reader.key)
+    machine = reader.machine(name, project, HUB_KEY=reader.key, HUB_LOCK_KEY=reader.key)
     check = reader.block("/setup" + PUBLIC, "mix, CI, Vulnerability gate")
 
     reader.paste(machine, reader.block(path + PUBLIC, label), "mix deps.get", check)

@@ -166,7 +166,7 @@ CHECKED = {
 EXEMPT = {
     "its callers are checked": "releases.put",
     "the tarball is unchanged": """docs.put releases._set_retirement imports.repair_requirements
-        approvals_results.conclude""",
+        approvals_results.conclude client_limits._record""",
     "retention": "retention.expire",
     "a hub administrator's removal": "removals.remove_release removals.withdraw removals.delete_rows",
     "a hub administrator's move": """package_moves._switch package_moves.advance
