@@ -70,6 +70,7 @@ def test_commands_can_be_pasted(collect):
         ("glob", "curl http://hub/a?b", 'curl "http://hub/a?b"; echo $?'),
         ("glob", "pip install hexhub[s3]", "[ -f a ] && pip install 'hexhub[s3]'"),
         ("glob", 'echo "$(ls a*)"', 'echo "$(ls "a*")"'),
+        ("glob", "case $a in b) ls * ;; esac", "case $a in b*) ls ;; *c) ls ;; esac"),
         ("equals expansion", "[ a == b ]", "[ a = b ]"),
         ("history expansion", "echo \"'a!b'\"", "test ! 'a!b' != c"),
         ("word splitting", "flags='-l -a'; ls $flags", "name='a b'; ls \"$name\""),

@@ -7,6 +7,8 @@ import re
 HERE_DOCUMENT = re.compile(r"<<-? ?(['\"]?)(\w+)\1([^\n]*)\n(.*?)^\s*\2$", re.M | re.S)
 TOKEN = re.compile(r"\\.|\$[('?#!*]|.", re.S)
 MASK = "_"
+CASE_PATTERN = re.compile(r"(\bcase \S+ in|;;)\s+(?!esac\b)[^()\n]*\)")
+"""No shell expands these to file names."""
 COMMAND_START = r"(?:^|[;&|(]|\b(?:do|then) ) *"
 RESERVED = "path|cdpath|fpath|manpath|status|argv|options|commands|history|prompt|USERNAME|UID|GID"
 
@@ -29,6 +31,7 @@ def find_hazards(script: str) -> list[str]:
     """Return the names of the hazards in a script."""
     commands = HERE_DOCUMENT.sub(_here_document_as_argument, script)
     unquoted, expanded = _mask_quoted_text(commands)
+    unquoted = CASE_PATTERN.sub(r"\1;", unquoted)
     hazards = [name for name, rule in UNQUOTED_HAZARDS.items() if re.search(rule, unquoted, re.M)]
     hazards += [name for name, rule in EXPANSION_HAZARDS.items() if re.search(rule, expanded)]
     word_lists = re.findall(r"\b(\w+)=['\"](?!\$\()[^'\"\n]* ", commands)

@@ -55,8 +55,9 @@ async def test_the_form_creates_and_validates_a_chat_webhook(
     typed = {"url": "ftp://x", "format": "teams", "which": "some", "event:key.*": "on"}
     rejected = await browser.send(base, base, "event:docs.*", **typed)
     assert rejected.status == 422
-    for retained in ('value="ftp://x"', '"teams" selected', 'name="event:key.*" checked'):
+    for retained in ('"teams" selected', 'name="event:key.*" checked'):
         assert retained in rejected.text
+    assert 'value="ftp://x"' not in rejected.text  # the URL is a secret
     assert 'name="event:docs.*" checked' not in rejected.text
 
 
