@@ -85,7 +85,7 @@ async def test_concurrent_puts_share_one_fsync(
     alone = asyncio.create_task(put(storage, tmp_path, b"the first"))
     await asyncio.to_thread(first.wait, 10)
     together = asyncio.create_task(put(storage, tmp_path, *BODIES))
-    await asyncio.sleep(0)
+    await eventually(lambda: storage._group_commit._arrivals.qsize() == len(BODIES))
     go_on.set()
     checksums = await together + await alone
     assert len(syncs) == 2
