@@ -10,6 +10,7 @@ from hexhub.mirror.cache.fetch_coordinator import SERVING_PEER
 from hexhub.mirror.cache.responsible_member import select
 from hexhub.storage.backends import layers_of
 from hexhub.storage.peers.fetching import Fetcher
+from hexhub.storage.spool import is_small
 from tests.hexhub.mirror.release_checks import open_world
 from tests.support.polling import eventually
 
@@ -78,9 +79,17 @@ async def test_a_file_whose_copy_is_deferred_comes_from_its_member(tmp_path, mon
         async def never(*_):
             await asyncio.Future()
 
+        async def fetch_singly(_, checksum, error):
+            singly.append(checksum)
+            raise error
+
+        singly = []
         for name in ("_fetch", "fetch_batch"):
             monkeypatch.setattr(Fetcher, name, never)
+        monkeypatch.setattr(Fetcher, "open_fetched", fetch_singly)
         expected = [(await owner.nobody.get(f"/{path}")).body for path in paths]
         await eventually(lambda: all(map(other.hub.mirror.index.get, paths)))
         assert layers_of(other.hub.storage).peers.queue.behind
         assert [(await other.nobody.get(f"/{path}")).body for path in paths] == expected
+        # After such a failure, the upstream would supply the same bytes.
+        assert (singly == []) == all(is_small(len(body)) for body in expected)
