@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Protocol
@@ -21,6 +21,7 @@ from hexhub.http.dispatch import Dispatcher
 from hexhub.http.response_cache import pending_misses, socket_io
 from hexhub.http.response_cache.framing import Framing
 from hexhub.http.response_cache.lookup import CacheLookup, Hit
+from hexhub.http.response_cache.miss_queue import MissQueue
 from hexhub.http.response_cache.pending_misses import WAITS_MAX, PendingMiss
 from hexhub.http.response_cache.socket_io import HEAD_S, KEEPALIVE_S, STALL_S
 
@@ -83,6 +84,7 @@ class Connection(RequestHandler):
         "_idle",
         "_made_at",
         "_miss",
+        "_miss_queue",
         "_peer",
         "_pending_misses",
         "_response_cache",
@@ -104,9 +106,10 @@ class Connection(RequestHandler):
         self._handed = handed
         self._pending_misses = server.pending_misses
         self._count_misses = server.count_misses
+        self._miss_queue = server.miss_queue
         self._miss: PendingMiss | None = None
         self._waiting = b""
-        """A request that waits for another connection's miss."""
+        """A request that waits for its turn, or for another connection's miss."""
         self._framing = Framing()
         self._body: StreamReader = EMPTY_PAYLOAD
         """The body of the last request that aiohttp parsed."""
@@ -161,6 +164,9 @@ class Connection(RequestHandler):
                 return
             self.cache_consulted = idle
             self._framing.feed(data)
+        self._parse(data)
+
+    def _parse(self, data: bytes) -> None:
         if data.startswith(b"POST ") and self._current_request is None and not self._messages:
             data = client_workarounds.mask_duplicate_content_type(data)
         super().data_received(data)
@@ -171,25 +177,32 @@ class Connection(RequestHandler):
     def _share_miss(
         self, cache: CacheLookup, data: bytes, awaited: tuple[Hashable, ...], until: float
     ) -> bool:
-        """Wait for an identical miss, if there is one. Otherwise, let others wait for this one."""
+        """Wait for an identical miss. If there is none, queue this one, and let others wait for it."""
         # After an uncacheable response, waiting again would only run the handlers in turns.
         if len(awaited) == WAITS_MAX or (key := cache.missing(data)) is None or key in awaited:
             return False
+        now = self._loop.time()
         if (pending := self._pending_misses.get(key)) is None:
             self._miss = PendingMiss(self._pending_misses, key, self._count_misses)
-            return False
-        now = self._loop.time()
-        if (until := until or now + pending_misses.WAIT_S) <= now:
+            self._miss_queue.add(partial(self._resume, self._start_miss))
+        elif (until := until or now + pending_misses.WAIT_S) > now:
+            repeat = partial(self.data_received, awaited=(*awaited, key), until=until)
+            pending.wait(partial(self._resume, repeat), until)
+        else:
             return False
         self._waiting = data
         self._next_keepalive_close_time = now + KEEPALIVE_S
-        pending.wait(partial(self._resume, (*awaited, key), until), until)
         return True
 
-    def _resume(self, awaited: tuple[Hashable, ...], until: float) -> None:
+    def _resume(self, receive: Callable[[bytes], None]) -> None:
         data, self._waiting = self._waiting, b""
         if data and self.transport is not None and not self.transport.is_closing():
-            self.data_received(data, awaited, until)
+            receive(data)
+
+    def _start_miss(self, data: bytes) -> None:
+        self.cache_consulted = True
+        self._framing.feed(data)
+        self._parse(data)
 
     def begin_sending(self) -> None:
         """Limit the time for which identical requests wait for this connection's client."""
@@ -391,6 +404,7 @@ class HttpServer(Server):
             access_log=None,
             logger=QUIET,
         )
+        self.miss_queue = MissQueue(self._loop)
 
     @property
     def connected(self) -> int:

@@ -3,12 +3,13 @@
 import asyncio
 import random
 import socket
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from types import SimpleNamespace
 
 import pytest
 import uvloop
 
+from hexhub.http.dispatch import Dispatcher
 from hexhub.http.response_cache import pending_misses
 from hexhub.http.server import HttpServer, TransferredConnection
 from hexhub.sites.shared.content import archives
@@ -195,3 +196,29 @@ async def test_waiters_for_an_uncacheable_response_continue_together(tmp_path, s
         await eventually(lambda: len(handler.callers) == 4)
         handler.resumed.set()
         assert [each.status for each in await responses] == [404] * 4
+
+
+async def test_a_health_check_overtakes_a_burst_of_misses(tmp_path, servers, handler, monkeypatch):
+    """No handler ends, so a limit on running handlers would never start the last."""
+    started_before_check, respond = [], Dispatcher.__call__
+
+    def record(self, request):
+        if request.path == "/health/read":
+            started_before_check.append(len(handler.callers))
+        return respond(self, request)
+
+    monkeypatch.setattr(Dispatcher, "__call__", record)
+    async with hubs.running(tmp_path) as hub, AsyncExitStack() as stack:
+        await warm(hub, "/names")
+        *builds, check = [await stack.enter_async_context(connected(servers[0])) for _ in range(61)]
+        started_before_check.clear()
+
+        for number, (_, connection) in enumerate(builds):
+            connection.data_received(request(f"/tarballs/missing{number}-1.0.0.tar"))
+        check[1].data_received(request("/health/read"))
+
+        assert (await check[0].read_response()).status == 200
+        assert started_before_check[0] < 10
+        await eventually(lambda: len(handler.callers) == 60)
+        handler.resumed.set()
+        assert {(await client.read_response()).status for client, _ in builds} == {404}
