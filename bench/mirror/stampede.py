@@ -1,11 +1,12 @@
 """Benchmark a burst of CI builds on a cold cache, beside nginx's cache.
 
     python -m bench.mirror.stampede [--builds 250] [--projects 20] [--delay-ms 100] [--checkout DIR]
-                                    [--no-affinity] [--s3] [--outage]
+                                    [--no-affinity] [--s3] [--outage] [--rebar3]
 
 All builds start together. Each requests its project's 100 registry files on 32 connections, and
-then 100 tarballs of 20 KB on 8, as Hex 2.6 does. Three nodes with default settings run behind the
-generated HAProxy file. `--checkout` runs the nodes from another checkout, to compare releases.
+then 100 tarballs of 20 KB on 8, as Hex 2.6 does. With `--rebar3`, it requests 28 of each, one at a
+time. Three nodes with default settings run behind the generated HAProxy file.
+`--checkout` runs the nodes from another checkout, to compare releases.
 `--outage` repeats each project's build a minute later, without the upstream and without one member.
 
 Needs nginx, haproxy and 17,000 open files, and takes about a minute. Exits with 1 if a build fails
@@ -43,15 +44,20 @@ from hexhub.formats.crypto import signing_key
 from tests.support import generated_upstream
 from tests.support.generated_upstream import GeneratedUpstream
 
-PACKAGES = 100
-STAGES = (("/packages/{}", 32), (f"/tarballs/{{}}-{VERSION}.tar", 8))
-"""The paths of a build, with Hex's number of connections for them."""
+STAGES = ("/packages/{}", f"/tarballs/{{}}-{VERSION}.tar")
 ATTEMPTS = 3
 OK = "200"
 RATIO_MAX = 3.5
 """The slowest build, times nginx's. The goal is 3; the rest allows for noise."""
 HANDLER_RUNS_MAX = 1.05
 COPIED_AFTER_S = 60
+
+
+@dataclass(frozen=True)
+class Build:
+    packages: Project
+    widths: tuple[int, int]
+    """The client's connections for each stage."""
 
 
 class Connection:
@@ -99,9 +105,9 @@ class Connection:
         return head
 
 
-async def build(url: str, key: str, project: Project) -> tuple[str, float]:
+async def build(url: str, key: str, job: Build) -> tuple[str, float]:
     """Return a build's first failure or `OK`, and its seconds."""
-    connections = [Connection(url, key) for _ in range(STAGES[0][1])]
+    connections = [Connection(url, key) for _ in range(max(job.widths))]
     failures, began = list[str](), time.monotonic()
 
     async def fetch(connection: Connection, paths: Iterator[str]) -> None:
@@ -109,8 +115,8 @@ async def build(url: str, key: str, project: Project) -> tuple[str, float]:
             if not failures and (status := await connection.get(path)) != OK:
                 failures.append(status)
 
-    for pattern, width in STAGES:
-        paths = map(pattern.format, project)
+    for pattern, width in zip(STAGES, job.widths, strict=True):
+        paths = map(pattern.format, job.packages)
         await asyncio.gather(*(fetch(each, paths) for each in connections[:width]))
     for each in connections:
         each.close()
@@ -150,7 +156,7 @@ class Result:
 
 
 async def burst(
-    url: str, key: str, builds: Sequence[Project], nodes: Sequence[str], upstream: GeneratedUpstream
+    url: str, key: str, builds: Sequence[Build], nodes: Sequence[str], upstream: GeneratedUpstream
 ) -> Result:
     """Start all builds together, and check the nodes' health meanwhile."""
     health_s = list[float]()
@@ -174,7 +180,7 @@ def count_handler_runs(node: BenchNode) -> int:
     return round(requests - node.metric(r'response_cache_requests_total\{result="hit"'))
 
 
-def survive_outage(hub: Deployment, key: str, projects: Sequence[Project]) -> Counter[str]:
+def survive_outage(hub: Deployment, key: str, projects: Sequence[Build]) -> Counter[str]:
     """Return the failed builds after the loss of the upstream and of a random member."""
     time.sleep(COPIED_AFTER_S)
     hub.upstream.configure(delay_s=HANGING_S)
@@ -188,7 +194,7 @@ def main() -> None:
     parser.add_argument("--projects", type=int, default=20)
     parser.add_argument("--delay-ms", type=int, default=100)
     parser.add_argument("--checkout", type=Path)
-    for flag in ("--no-affinity", "--s3", "--outage"):
+    for flag in ("--no-affinity", "--s3", "--outage", "--rebar3"):
         parser.add_argument(flag, action="store_true")
     options = parser.parse_args()
     if missing := [each for each in ("nginx", "haproxy") if not shutil.which(each)]:
@@ -197,18 +203,21 @@ def main() -> None:
     if files_max < (needed := 68 * options.builds):  # HAProxy has two sockets per connection
         sys.exit(f"the limit of open files is {files_max}; raise it to {needed}")
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    packages, widths = (28, (1, 1)) if options.rebar3 else (100, (32, 8))
     projects = [
-        [f"app{app}_dep{number}" for number in range(PACKAGES)]
+        Build([f"app{app}_dep{number}" for number in range(packages)], widths)
         for app in range(min(options.projects, options.builds))
     ]
     builds = [projects[number % len(projects)] for number in range(options.builds)]
-    key, count = signing_key.generate(), len(STAGES) * PACKAGES * len(projects)
+    key, count = signing_key.generate(), len(STAGES) * packages * len(projects)
     files = upstream_files.build(
-        [name for each in projects for name in each], (), key if options.checkout else None
+        [name for each in projects for name in each.packages], (), key if options.checkout else None
     )
     delay_s = options.delay_ms / 1000
     with tempfile.TemporaryDirectory(prefix="hexhub-bench-") as name, ExitStack() as stack:
         folder = Path(name)
+        with generated_upstream.serving_files(files, delay_s=delay_s) as upstream:
+            direct = uvloop.run(burst(upstream.url, "", builds, (), upstream))
         with (
             generated_upstream.serving_files(files, delay_s=delay_s) as upstream,
             caching_nginx(upstream.url, folder / "nginx", "proxy_cache_lock on;") as proxy,
@@ -245,6 +254,7 @@ def main() -> None:
             "nodes' CPU, s",
         ),
         [
+            ("no mirror", *direct.cells(count), "", "", ""),
             ("nginx `proxy_cache`", *baseline.cells(count), "", "", ""),
             (hub.title, *result.cells(count), down, f"{runs:.2f}", f"{cpu_s:.1f}"),
         ],
