@@ -17,7 +17,10 @@ GATE = re.compile(r"cluster_version\.(is|require)_migrated\(|\bPREVIOUS_CLI\b")
 
 
 def test_every_version_in_the_changelog_is_a_known_release():
-    current, *released = re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.M)
+    pages = "".join(
+        (ROOT / name).read_text() for name in ("CHANGELOG.md", "docs/archive/changelog.md")
+    )
+    current, *released = re.findall(r"^## (\S+)", pages, re.M)
     assert current == __version__
     assert released[::-1] == list(dict.fromkeys(releases.VERSIONS.values()))
 
