@@ -12,6 +12,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, format_table, qu
 from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.cli.packages import publishing
 from hexhub.cli.remote import job_polling
+from hexhub.formats.text.accounts import Account
 from hexhub.formats.text.control_characters import for_terminal
 from hexhub.formats.text.plurals import pluralize
 
@@ -34,7 +35,7 @@ def list_jobs(options: Options, as_json: bool) -> None:
             row["state"],
             f"{row['done']}/{row['total']}" if row["total"] else "",
             row["node"],
-            row["started_by"].removeprefix("user:"),
+            Account(row["started_by"]).label,
         )
         for row in value
     ]

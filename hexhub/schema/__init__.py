@@ -5,6 +5,7 @@ meaning or type of an existing one. Times are timezone-aware UTC datetimes. Chec
 bytes. `domain/cascade/table_lifecycles.py` declares how the rows of each table are deleted.
 """
 
+from hexhub.formats.text.accounts import Account
 from hexhub.schema import migration_11, migration_12  # noqa: F401 (registers the migrations)
 from hexhub.schema.accounts import (
     Email,
@@ -141,6 +142,7 @@ __all__ = [
     "UNKNOWN_SOURCE",
     "AbsentFile",
     "AcceptedAdvisory",
+    "Account",
     "Advisory",
     "AdvisoryDescription",
     "AdvisoryMove",

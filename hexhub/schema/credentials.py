@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from cluster import Record
+from hexhub.formats.text.accounts import Account
 from hexhub.schema.access_types import StoredDomain
 from hexhub.schema.base import Value, schema
 from hexhub.schema.jobs import Author
@@ -85,7 +86,7 @@ class Key(Record, kw_only=True):
     def grantor(self) -> str | None:
         """The user who created this key for another owner. None for a revoked key or a CI job's."""
         creator = self.made_by or ""
-        delegated = creator.startswith("user:") and creator != self.owner
+        delegated = Account(creator).user and creator != self.owner
         active = self.provenance is None and not self.revoked(self.updated_at)
         return creator if delegated and active else None
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 
 from cluster import Record
+from hexhub.formats.text.accounts import Account
 from hexhub.schema.base import schema
 
 VERSION_PREFIX_LENGTH = 32
@@ -46,7 +47,8 @@ class DownloadRecord(Record, kw_only=True):
     @property
     def accounts(self) -> tuple[str, ...]:
         """The accounts that may see this row. The name of a deleted account is never reused."""
-        return (self.owner, f"org:{self.organization}") if self.organization else (self.owner,)
+        name = self.organization
+        return (self.owner, Account.format_org(name)) if name else (self.owner,)
 
     @property
     def name_digest(self) -> str:

@@ -7,6 +7,7 @@ from datetime import datetime
 import msgspec
 
 from cluster import Record
+from hexhub.formats.text.accounts import Account
 from hexhub.schema.base import schema
 
 NO_GRANTOR = "none"
@@ -72,16 +73,14 @@ class Publisher(Record, kw_only=True):
     @property
     def grantor(self) -> str | None:
         """The creator as `user:NAME`, or `org` if only the audit log names that user."""
-        kind = self.created_by.partition(":")[0]
-        return {"user": self.created_by, "org": "org"}.get(kind)
+        return {"user": self.created_by, "org": "org"}.get(Account(self.created_by).kind)
 
 
 def to_grantor(creator: str, repository: str, *, privileged: bool) -> str:
     """Return the entry of `Publisher.grantors` for access that `creator` grants."""
-    kind, _, name = creator.partition(":")
-    if kind == "user":
-        return f"admin:{name}" if privileged else creator
-    return creator if creator in ("operator", f"org:{repository}") else NO_GRANTOR
+    if username := Account(creator).user:
+        return Account.format_admin(username) if privileged else creator
+    return creator if creator in (Account.OPERATOR, Account.format_org(repository)) else NO_GRANTOR
 
 
 @schema.table("ci_logins", key=("issuer", "login"))

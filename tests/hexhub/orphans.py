@@ -29,7 +29,7 @@ def _has_parent(view, row, link):
     values = [getattr(row, field) for field in link.fields]
     if link.delete is KEEP or values in ([None], [""], [PUBLIC]):
         return True
-    key = [value.removeprefix(link.prefix) for value in values]
+    key = [value.removeprefix(link.format_key("")) for value in values]
     return view.get(link.parent, *key) is not None
 
 

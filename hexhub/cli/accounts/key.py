@@ -22,6 +22,7 @@ from hexhub.formats.configuration import key_presets
 from hexhub.formats.configuration.durations import describe_duration, parse_duration
 from hexhub.formats.configuration.key_presets import parse_permission
 from hexhub.formats.repository.download_events import key_identity
+from hexhub.formats.text.accounts import Account
 
 
 @click.group("key", cls=CommandGroup, target=HUB_WIDE)
@@ -230,8 +231,8 @@ def _find_key(
     identity = key_identity(text)
     if identity and user_name is None and org is None:
         (found,) = options.request("GET", "/keys", query={"id": identity})
-        kind, _, account = found["owner"].partition(":")
-        return {kind: account}, found["name"]
+        account = Account(found["owner"])
+        return {account.kind: account.name}, found["name"]
     owner = _owner(user_name, org)
     rows = options.request("GET", "/keys", query=owner)
     name, names = text, [row["name"] for row in rows]

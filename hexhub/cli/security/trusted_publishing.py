@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import click
 
 from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.framework.targets import HUB_WIDE, ONE_NODE
+from hexhub.formats.text.accounts import Account
 from hexhub.formats.text.plurals import pluralize
 
 KINDS = ("github", "gitlab", "forgejo", "generic")
@@ -123,11 +122,6 @@ def _path(package: str) -> str:
     return f"/publishers/{quote_segment(repository or 'hexpm')}/{quote_segment(name)}"
 
 
-def _owner_name(row: dict[str, Any]) -> str:
-    """A package without releases has no owner."""
-    return str(row["owner"] or "").partition(":")[2]
-
-
 owner_option = click.option(
     "--owner",
     metavar="NAME",
@@ -194,7 +188,7 @@ def add_publisher(
         "repositories": list(fetches),
     }
     value = options.request("POST", _path(package), body=body | ({"owner": owner} if owner else {}))
-    acting = f", acting for {name}" if (name := _owner_name(value)) else ""
+    acting = f", acting for {name}" if (name := Account(value["owner"] or "").name) else ""
     show(value, as_json, f"{issuer} jobs of {pairs[0][2]} can now publish {package}{acting}")
 
 
@@ -213,7 +207,7 @@ def list_publishers(options: Options, package: str, as_json: bool) -> None:
             " ".join(f"{name}={text}" for name, text in row["claims"].items()),
             row["workflow"] or "",
             row["environment"] or "",
-            _owner_name(row),
+            Account(row["owner"] or "").name,
             " ".join(f"{name}={each}" for name, each in row.get("grantors", {}).items()),
             f"{row['repository']}/{row['package']}",
         )
@@ -252,7 +246,7 @@ def reassign_publisher(
     """
     body = {"owner": owner, "repositories": list(fetches)}
     value = options.request("POST", f"{_path(package)}/{quote_segment(id)}/reassign", body=body)
-    name = _owner_name(value) or "the first owner"
+    name = Account(value["owner"] or "").name or "the first owner"
     show(value, as_json, f"Trusted publisher {id} of {package} acts for {name}")
 
 

@@ -23,6 +23,7 @@ from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.schema import (
+    Account,
     Key,
     KeyUse,
     Organization,
@@ -131,8 +132,8 @@ def complete(tx: Transaction, owner: str, generation: int) -> None:
 
 def owner_exists(view: View, owner: str) -> bool:
     """Whether `user:NAME` or `org:NAME` exists. A deleted name is never registered again."""
-    kind, _, name = owner.partition(":")
-    return view.get(Organization if kind == "org" else User, name) is not None
+    account = Account(owner)
+    return view.get(Organization if account.org else User, account.name) is not None
 
 
 def _is_deleted(revocations: Sequence[Revocation]) -> bool:
@@ -154,15 +155,8 @@ def _rewrite(
             continue
         tx.put(row)
         if each.author and isinstance(row, Key) and row.revoked(each.at):
-            kind, _, name = row.owner.partition(":")
-            audit.record(
-                tx,
-                Origin.from_author(each.author, now),
-                "key.remove",
-                audit_params.key(row),
-                now,
-                organization=name if kind == "org" else None,
-            )
+            origin, params = Origin.from_author(each.author, now), audit_params.key(row)
+            audit.record(tx, origin, "key.remove", params, now, organization=Account(row.owner).org)
     if _is_deleted(revocations):
         tx.delete(row)
         if isinstance(row, Key):

@@ -17,7 +17,7 @@ from enum import Enum, auto
 from cluster import View
 from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.core.actors import Actor
-from hexhub.schema import CredentialReference, Session, Token, User
+from hexhub.schema import Account, CredentialReference, Session, Token, User
 
 
 class Loss(Enum):
@@ -48,20 +48,20 @@ def find_loss(
     `is_permitted` receives the current user or organization, with the current key if the work
     depends on one. Work that can outlast the row of an expired session must pass `now`.
     """
-    kind, _, name = by.partition(":")
-    if kind not in ("user", "org"):
+    author = Account(by)
+    if not (author.user or author.org):
         return None
     held = credential or CredentialReference()
-    user = view.get(User, name) if kind == "user" else None
+    user = view.get(User, author.user) if author.user else None
     key = effective_credentials.get_key(view, held.key) if held.key else None
     if (
-        (kind == "user" and (user is None or user.disabled))
+        (author.user and (user is None or user.disabled))
         # Unlike an expiry, a revocation takes effect no later than the key's last change.
         or (held.key and (key is None or key.revoked(key.updated_at)))
         or _is_signed_out(view, held, now)
     ):
         return Loss.CREDENTIAL
-    if not is_permitted(Actor(user=user, organization=None if user else name, key=key)):
+    if not is_permitted(Actor(user=user, organization=author.org, key=key)):
         return Loss.PERMISSION
     # Checked last: narrowing a key also revokes its tokens, and is reported as a lost permission.
     token = view.get(Token, held.token) if held.token else None

@@ -9,7 +9,7 @@ from hexhub.domain.accounts import bulk_revocation, sessions
 from hexhub.domain.accounts.effective_credentials import ADMIN, ORGANIZATION
 from hexhub.domain.core.actors import CLI_CLIENT_ID
 from hexhub.domain.core.audit import Origin
-from hexhub.schema import Link, Session
+from hexhub.schema import Account, Link, Session
 
 
 def revoke_organization_access(
@@ -20,13 +20,13 @@ def revoke_organization_access(
     Every request checks membership anyway. This prevents an old, possibly leaked key from working
     again if the user rejoins. A key with no remaining permission is revoked.
     """
-    owner = f"user:{username}"
+    owner = Account.format_user(username)
     bulk_revocation.revoke(tx, owner, ORGANIZATION, now, resource=organization, origin=origin)
 
 
 def revoke_admin_access(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
     """Permanently revoke a demoted user's admin permissions, so that a promotion restores none."""
-    owner = f"user:{username}"
+    owner = Account.format_user(username)
     bulk_revocation.revoke(tx, owner, ADMIN, now, origin=origin)
     for link in [link for link in tx.scan(Link) if link.created_by == owner]:
         tx.delete(link)

@@ -16,7 +16,7 @@ from cluster import View
 from hexhub.domain.accounts import effective_credentials, grants
 from hexhub.domain.accounts.grants import HUB, Grant
 from hexhub.domain.core import scim_token
-from hexhub.schema import PUBLIC, Hook, Invitation, Key, Link, OauthClient, Publisher
+from hexhub.schema import PUBLIC, Account, Hook, Invitation, Key, Link, OauthClient, Publisher
 
 
 class OnOffboarding(Enum):
@@ -71,7 +71,7 @@ def _keys(view: View, query: Query) -> Found:
     for stored in _candidate_keys(view, query):
         if stored.provenance is not None:
             continue  # a job's key depends on its publisher
-        if stored.owner.startswith("org:") or stored.grantor is not None:
+        if Account(stored.owner).org or stored.grantor is not None:
             key = effective_credentials.key(view, stored)
             if not key.revoked(query.now):
                 yield grants.from_key(key), key
@@ -81,7 +81,7 @@ def _candidate_keys(view: View, query: Query) -> Iterable[Key]:
     """Offboarding reads an index: CI jobs leave many keys, and each new one would be a conflict."""
     if query.username is None:
         return view.scan(Key)
-    found = view.find(Key, "grant", f"user:{query.username}")
+    found = view.find(Key, "grant", Account.format_user(query.username))
     return sorted(found, key=lambda key: (key.owner, key.name))
 
 
@@ -93,7 +93,7 @@ def _candidate_publishers(view: View, query: Query) -> Iterable[Publisher]:
     if query.username is None:
         scopes = ((query.organization,), (PUBLIC,)) if query.organization else ((),)
         return (row for scope in scopes for row in view.scan(Publisher, *scope))
-    grantors = (f"user:{query.username}", "org")
+    grantors = (Account.format_user(query.username), "org")
     found = (row for grantor in grantors for row in view.find(Publisher, "grant", grantor))
     return sorted(found, key=lambda row: (row.repository, row.package, row.id))
 
@@ -159,7 +159,7 @@ KINDS = (
 def _search(view: View, query: Query) -> Iterator[Entry]:
     for kind in KINDS:
         for grant, row in kind.find(view, query) if kind.find else ():
-            by_user = query.username is None or grant.created_by == f"user:{query.username}"
+            by_user = query.username in (None, Account(grant.created_by).user)
             if by_user and query.organization in (None, grant.organization):
                 yield Entry(grant, kind.on_offboarding, row)
 

@@ -8,7 +8,7 @@ from datetime import datetime
 from cluster import View
 from hexhub.domain.accounts import effective_credentials
 from hexhub.formats.text.shell import format_command, quote_argument
-from hexhub.schema import Hook, Invitation, Key, Publisher, publisher_migration
+from hexhub.schema import Account, Hook, Invitation, Key, Publisher, publisher_migration
 
 HUB = ""
 """In place of an organization name, for a grant that belongs to none."""
@@ -33,10 +33,9 @@ class Grant:
 
 def from_key(key: Key) -> Grant:
     """Describe an API key as a grant, with the command that revokes it."""
-    kind, _, owner = key.owner.partition(":")
-    command = format_command("hexhub key revoke", key.name, options=f"--{kind} {owner}")
-    organization = owner if kind == "org" else HUB
-    return Grant("key", organization, key.name, key.made_by or "", key.created_at, command)
+    owner = Account(key.owner)
+    command = format_command("hexhub key revoke", key.name, options=f"--{owner.kind} {owner.name}")
+    return Grant("key", owner.org or HUB, key.name, key.made_by or "", key.created_at, command)
 
 
 def from_publisher(view: View, row: Publisher) -> Grant:
@@ -44,7 +43,7 @@ def from_publisher(view: View, row: Publisher) -> Grant:
     package = f"{row.repository}/{row.package}"
     return Grant(
         "publisher",
-        _organization(row),
+        Account(row.acts_for).org or HUB,
         f"{row.about or row.issuer} for {package}",
         creator(view, row.created_by, row.created_at),
         row.created_at,
@@ -55,11 +54,14 @@ def from_publisher(view: View, row: Publisher) -> Grant:
 def from_fetch_access(row: Publisher, repository: str) -> Grant:
     """Describe a publisher's access to a repository, with the command that revokes it."""
     package = f"{row.repository}/{row.package}"
+    grantor = row.grantors[repository]
+    if admin := Account(grantor).admin:
+        grantor = Account.format_user(admin)
     return Grant(
         "fetch access",
         repository,
         f"{row.about or row.issuer} for {package}",
-        row.grantors[repository].replace("admin:", "user:", 1),
+        grantor,
         row.created_at,
         f"hexhub publisher revoke {quote_argument(package)} {row.id} --fetch {repository}",
     )
@@ -90,18 +92,13 @@ def from_invitation(view: View, row: Invitation) -> Grant:
     )
 
 
-def _organization(row: Publisher) -> str:
-    kind, _, name = row.acts_for.partition(":")
-    return name if kind == "org" else HUB
-
-
 def creator(view: View, recorded: str, created_at: datetime) -> str:
     """The creator of a grant.
 
     Earlier releases recorded `org:NAME` for a grant created with an organization key. The audit log
     names that key, and the key names its creator.
     """
-    key = key_used(view, recorded, created_at) if recorded.startswith("org:") else None
+    key = key_used(view, recorded, created_at) if Account(recorded).org else None
     return (key.made_by if key else None) or recorded
 
 

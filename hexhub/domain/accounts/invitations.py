@@ -19,7 +19,7 @@ from hexhub.domain.core import mail_queue, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import Invitation, Membership, User
+from hexhub.schema import Account, Invitation, Membership, User
 
 LIFETIME = timedelta(days=7)
 INVITATIONS_MAX = 500
@@ -35,8 +35,8 @@ def pending(view: View, organization: str, now: datetime) -> list[Invitation]:
 
 def is_valid(view: View, row: Invitation, now: datetime) -> bool:
     """Whether an invitation can be accepted now. It waits while SSO blocks its sender."""
-    kind, _, name = row.invited_by.partition(":")
-    sender = view.get(User, name) if kind == "user" else None
+    username = Account(row.invited_by).user
+    sender = view.get(User, username) if username else None
     has_access = sender is None or sso_confirmation.has_access(view, sender, now)
     return has_access and _is_open(view, row, now)
 
@@ -55,7 +55,7 @@ def _is_open(view: View, row: Invitation, now: datetime) -> bool:
         if key is None or key.revoked(key.updated_at):
             return False
         return permissions.allows(Actor(key=key), "organization", row.organization)
-    return not row.invited_by.startswith("user:") or memberships.sender_may_invite(view, row)
+    return not Account(row.invited_by).user or memberships.sender_may_invite(view, row)
 
 
 def invite(
@@ -108,7 +108,7 @@ def invite(
     tx.put(row)
     organizations.audit_invitation(tx, origin, "organization.invite", row, now)
     if link is not None:
-        who = origin.by.partition(":")[2] or "The operator"
+        who = Account(origin.by).name or "The operator"
         values = {"organization": found.name, "who": who, "link": link}
         mail_queue.queue(tx, address, "invitation", values, now)
     return row

@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.schema import FormerMember, GroupRole, Invitation, Membership, User
+from hexhub.schema import Account, FormerMember, GroupRole, Invitation, Membership, User
 
 ROLES = ("read", "write", "admin")
 """In ascending order. Each role includes the previous ones."""
@@ -56,7 +56,7 @@ def highest(*roles: str | None) -> str | None:
 
 def sender_may_invite(view: View, row: Invitation) -> bool:
     """Whether the user who sent an invitation still has the role to send it."""
-    user = view.get(User, row.invited_by.removeprefix("user:"))
+    user = view.get(User, Account(row.invited_by).name)
     if user is None or user.disabled:
         return False
     if row.privileged and user.admin:
@@ -67,7 +67,7 @@ def sender_may_invite(view: View, row: Invitation) -> bool:
 def _delete_lapsed_invitations(tx: Transaction, organization: str, username: str) -> None:
     """Delete the invitations that a demotion invalidated, so that a promotion restores none."""
     rows = tx.scan(Invitation) if organization == HUB else tx.scan(Invitation, organization)
-    for row in [row for row in rows if row.invited_by == f"user:{username}"]:
+    for row in [row for row in rows if row.invited_by == Account.format_user(username)]:
         if not sender_may_invite(tx, row):
             tx.delete(row)
 

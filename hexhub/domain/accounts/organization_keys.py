@@ -21,7 +21,7 @@ from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
 from hexhub.formats.text.shell import quote_argument
-from hexhub.schema import AuditRecord, Key, Organization
+from hexhub.schema import Account, AuditRecord, Key, Organization
 
 NO_ADMINISTRATOR = (
     "this key does not administer the organization; an administrator can grant that with "
@@ -30,21 +30,19 @@ NO_ADMINISTRATOR = (
 RECENT_USE = timedelta(days=90)
 ADMINISTRATION = ("organization.member.", "billing.", "policy.", "owner.", "key.")
 """Prefixes of the audit actions that require this permission."""
-UNKNOWN = ""
-"""The creator of a key that the audit log does not mention."""
 
 
 def creator_of(origin: Origin) -> str:
-    """Return the creator to record on a new key, or `UNKNOWN` if it is an organization."""
-    return UNKNOWN if origin.creator.startswith("org:") else origin.creator
+    """Return the creator to record on a new key, or `Account.UNKNOWN` if it is an organization."""
+    return Account.UNKNOWN if Account(origin.creator).org else origin.creator
 
 
 def narrowed_keys(view: View, now: datetime) -> list[Key]:
     """Return the active keys that recently administered an organization and no longer can."""
     found = (
         key
-        for organization in view.scan(Organization)
-        for key in effective_credentials.active_keys(view, f"org:{organization.name}", now)
+        for row in view.scan(Organization)
+        for key in effective_credentials.active_keys(view, Account.format_org(row.name), now)
         if key.narrowed
     )
     return sorted(found, key=lambda key: (key.owner, key.name))
@@ -52,7 +50,7 @@ def narrowed_keys(view: View, now: datetime) -> list[Key]:
 
 def grant_command(key: Key) -> str:
     """Return the command that lets a key administer its organization."""
-    organization = key.owner.partition(":")[2]
+    organization = Account(key.owner).name
     return f"hexhub key grant {quote_argument(key.name)} --org {organization} organization"
 
 
@@ -79,7 +77,7 @@ class AuditReader:
     def read(self, records: Iterable[AuditRecord]) -> None:
         """Collect key creations and administrative key uses from a batch of audit records."""
         for row in records:
-            if row.by.startswith("org:") and row.action.startswith(ADMINISTRATION):
+            if Account(row.by).org and row.action.startswith(ADMINISTRATION):
                 self._record_use(row)
             if row.action == "key.generate":
                 self._record_creation(row)
@@ -103,17 +101,17 @@ class AuditReader:
         if not isinstance(organization, dict):
             return
         by = row.by
-        if by.startswith("org:"):  # created with another key, so inherit that key's creator
-            by = self._makers.get((by, row.key or ""), (None, UNKNOWN))[1]
-        place = (f"org:{organization.get('name')}", str(row.params.get("name")))
+        if Account(by).org:  # created with another key, so inherit that key's creator
+            by = self._makers.get((by, row.key or ""), (None, Account.UNKNOWN))[1]
+        place = (Account.format_org(str(organization.get("name"))), str(row.params.get("name")))
         self._makers[place] = (row.params.get("id"), by)
 
     def histories(self) -> dict[str, KeyHistory]:
         """Return each key's history by lookup, after all records were read."""
         found = {}
         for place, key in self._keys.items():
-            id_, by = self._makers.get(place, (None, UNKNOWN))
-            creator = by if id_ == audit.subject_id(key.created_at) else UNKNOWN
+            id_, by = self._makers.get(place, (None, Account.UNKNOWN))
+            creator = by if id_ == audit.subject_id(key.created_at) else Account.UNKNOWN
             administered = key.lookup in self._administered or self._may_have(key)
             found[key.lookup] = KeyHistory(creator, administered)
         return found
@@ -134,7 +132,7 @@ def record_history(tx: Transaction, past: dict[str, KeyHistory], now: datetime) 
         if key.narrowed:
             limited.append(key)
             params = audit_params.key(key) | {"allow_again": grant_command(key)}
-            organization = key.owner.partition(":")[2]
+            organization = Account(key.owner).name
             audit.record(tx, audit.OPERATOR, "key.limit", params, now, organization=organization)
     return limited
 

@@ -9,7 +9,7 @@ from cluster import View
 from hexhub.domain.accounts import organizations
 from hexhub.domain.core import actors
 from hexhub.errors import OauthRefused
-from hexhub.schema import PUBLIC, Key, Membership, Permission
+from hexhub.schema import PUBLIC, Account, Key, Membership, Permission
 from hexhub.schema.access_types import StoredDomain
 
 SCOPES_MAX = 200
@@ -90,10 +90,11 @@ def expand_repositories(view: View, owner: str, granted: Iterable[str]) -> tuple
 
 def repositories(view: View, owner: str) -> list[str]:
     """The repositories of `user:NAME` (the public one first) or `org:NAME` (its own)."""
-    kind, _, name = owner.partition(":")
-    if kind == "org":
-        return [name]
-    return [PUBLIC, *sorted(row.organization for row in view.find(Membership, "user", name))]
+    account = Account(owner)
+    if account.org:
+        return [account.org]
+    memberships = view.find(Membership, "user", account.name)
+    return [PUBLIC, *sorted(row.organization for row in memberships)]
 
 
 def of_key(view: View, key: Key, wanted: tuple[str, ...]) -> tuple[str, ...]:
@@ -142,12 +143,12 @@ def _allowed(given: Permission) -> tuple[str, ...]:
 
 def owner_has_access(view: View, owner: str, scopes: Iterable[str]) -> bool:
     """Whether the owner has access to every repository that the scopes name."""
-    kind, _, name = owner.partition(":")
+    account = Account(owner)
     about = ("repository:", "docs:", "organization:")
     named = [scope.partition(":")[2] for scope in scopes if scope.startswith(about)]
-    if kind == "org":
-        return all(repository == name for repository in named)
+    if account.org:
+        return all(repository == account.org for repository in named)
     return all(
-        repository == PUBLIC or organizations.role_of(view, repository, name) is not None
+        repository == PUBLIC or organizations.role_of(view, repository, account.name) is not None
         for repository in named
     )

@@ -15,7 +15,7 @@ from hexhub.domain.accounts.effective_credentials import TOKENS
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin, Params
 from hexhub.errors import NotFound
-from hexhub.schema import AuthorizationCode, DeviceCode, Link, Session, SessionUse, User
+from hexhub.schema import Account, AuthorizationCode, DeviceCode, Link, Session, SessionUse, User
 
 LIFETIME = timedelta(days=30)
 LIVE_MAX = 5
@@ -92,7 +92,7 @@ def by_cookie(view: View, secret_hash: str, now: datetime) -> tuple[Session, Use
         return None
     if not hmac.compare_digest(row.verifier, secret_hash[32:]):
         return None
-    user = view.get(User, row.owner.partition(":")[2])
+    user = view.get(User, Account(row.owner).name)
     return (row, user) if user is not None and not user.disabled else None
 
 
@@ -164,7 +164,7 @@ def revoke_after_sso_logout(
 
     OAuth clients and keys remain valid, because an ordinary sign-out also triggers this.
     """
-    owner = f"user:{username}"
+    owner = Account.format_user(username)
     for session in list(tx.find(Session, "owner", owner)):
         if session.kind == BROWSER and (ended is None or session.provider_session in (ended, "")):
             revoke(tx, origin, owner, session.id, now)
@@ -176,13 +176,13 @@ def terminate_all(tx: Transaction, owner: str, now: datetime, *, but: str | None
         if session.id != but:
             terminate(tx, session)
     bulk_revocation.revoke(tx, owner, TOKENS, now)
-    if user := tx.get(User, owner.removeprefix("user:")):
+    if user := tx.get(User, Account(owner).name):
         tx.put(msgspec.structs.replace(user, token_generation=user.token_generation + 1))
     for code in list(tx.find(DeviceCode, "owner", owner)):
         tx.delete(code)
     for grant in list(tx.find(AuthorizationCode, "owner", owner)):
         tx.delete(grant)
-    for link in list(tx.find(Link, "user", owner.removeprefix("user:"))):
+    for link in list(tx.find(Link, "user", Account(owner).name)):
         if link.purpose != "email":  # verifying an address gives no access
             tx.delete(link)
 
@@ -198,7 +198,7 @@ def sign_out(
     tx: Transaction, origin: Origin, username: str, now: datetime, *, but: str | None = None
 ) -> None:
     """Sign a user out of every browser and client, except the session `but`."""
-    terminate_all(tx, f"user:{username}", now, but=but)
+    terminate_all(tx, Account.format_user(username), now, but=but)
     audit.record(tx, origin, "session.revoke_all", {"username": username}, now, user=username)
 
 
@@ -210,5 +210,5 @@ def _audit(tx: Transaction, origin: Origin, action: str, session: Session, now: 
         "client_id": session.client,
         "client": session.client,
     }
-    user = session.owner.partition(":")[2]
+    user = Account(session.owner).name
     audit.record(tx, origin, action, params, now, user=user)

@@ -133,15 +133,15 @@ def blocked_since(view: View, username: str, now: datetime) -> datetime | None:
     return max(until, user.created_at, *admitted, *signed_in)
 
 
-def describe_block(view: View, username: str, now: datetime | None) -> str | None:
+def describe_block(view: View, username: str, now: datetime) -> str | None:
     """Return "blocked since DATE" for a blocked account."""
-    since = now and blocked_since(view, username, now)
+    since = blocked_since(view, username, now)
     return f"blocked since {since:%Y-%m-%d}" if since else None
 
 
-def has_access(view: View, user: User, now: datetime | None) -> bool:
-    """Whether anything may act with this user's permissions. Without `now`, ignore a block."""
-    return not user.disabled and not (now and is_blocked(view, user.username, now))
+def has_access(view: View, user: User, now: datetime) -> bool:
+    """Whether anything may act with this user's permissions."""
+    return not user.disabled and not is_blocked(view, user.username, now)
 
 
 def require(view: View, username: str, now: datetime) -> None:

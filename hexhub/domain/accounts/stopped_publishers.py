@@ -12,7 +12,7 @@ from hexhub.domain.accounts import grants, job_publishers, publisher_authority
 from hexhub.domain.accounts.grants import HUB
 from hexhub.domain.core import change_notices
 from hexhub.domain.core.change_notices import ChangeNotice, Lookup, NoticeKind
-from hexhub.schema import PUBLIC, Membership, Owner, Publisher, User, schema
+from hexhub.schema import PUBLIC, Account, Membership, Owner, Publisher, User, schema
 from hexhub.schema.trusted_publishing import NO_GRANTOR
 
 KIND, REMAINING = NoticeKind.STOPPED_PUBLISHER, NoticeKind.REMAINING_PUBLISHER
@@ -150,7 +150,7 @@ def _find_for_user(
     if organization is None:
         return
     for row in view.scan(Publisher, PUBLIC):
-        if row.acts_for == f"user:{username}" and organization in _access(view, row, now):
+        if Account(row.acts_for).user == username and organization in _access(view, row, now):
             grant = grants.from_fetch_access(row, organization)
             text = f"The publisher {grant.name} acts for {username}, and can still fetch from {organization}."
             step = f"To revoke that, run: {grant.command}"
@@ -158,6 +158,6 @@ def _find_for_user(
 
 
 def _describe_working(view: View, row: Publisher, readers: str | None) -> ChangeNotice:
-    grant, owner = grants.from_publisher(view, row), publisher_authority.to_name(row.acts_for)
+    grant, owner = grants.from_publisher(view, row), Account(row.acts_for).name
     text = f"The publisher {grant.name} keeps working, because it acts for {owner}."
     return ChangeNotice(REMAINING, text, f"To remove it, run: {grant.command}", "note", readers)

@@ -12,7 +12,7 @@ from hexhub.domain.core import audit, audit_params, suspension_state
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.suspension_state import ADMINISTRATOR
 from hexhub.errors import Invalid
-from hexhub.schema import Link, User
+from hexhub.schema import Account, Link, User
 
 
 def suspend(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
@@ -45,7 +45,7 @@ def add(tx: Transaction, origin: Origin, username: str, source: str, now: dateti
     user = user if current else replace(user, was_suspended=True)
     user = _change(tx, origin, user, current | {source}, now)
     if not current:
-        sessions.terminate_all(tx, f"user:{user.username}", now)
+        sessions.terminate_all(tx, Account.format_user(user.username), now)
         for link in list(tx.find(Link, "user", user.username)):
             tx.delete(link)
         offboarding.offboard(tx, origin, user.username, now)

@@ -17,7 +17,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.crypto import one_time_password
-from hexhub.schema import TwoFactor
+from hexhub.schema import Account, TwoFactor
 
 USED_MAX = 2 * len(one_time_password.STEPS)
 """The number of used time steps to store. It exceeds the number that are valid at once."""
@@ -66,7 +66,7 @@ def confirm(
     tx.put(msgspec.structs.replace(row, confirmed=True, recovery_hashes=recovery_hashes))
     audit.record(tx, origin, "security.update", audit_params.user(users.find(tx, username)), now)
     _notify(tx, username, "two_factor_enabled", now)
-    for session in sessions.live(tx, f"user:{username}", now):
+    for session in sessions.live(tx, Account.format_user(username), now):
         if session.kind == sessions.BROWSER and session.id != keep:
             sessions.revoke(tx, origin, session.owner, session.id, now)
             text = "Your other browser sessions were revoked."

@@ -24,6 +24,7 @@ from hexhub.domain.core import audit, audit_params, mail_queue, suspension_state
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import (
+    Account,
     Email,
     FormerUser,
     GroupRole,
@@ -139,7 +140,7 @@ def set_password(
 ) -> User:
     """Change the password. Sessions other than `keep` may be compromised, and are revoked."""
     user = _change(tx, username, now, password_hash=password_hash)
-    sessions.terminate_all(tx, f"user:{user.username}", now, but=keep)
+    sessions.terminate_all(tx, Account.format_user(user.username), now, but=keep)
     audit.record(tx, origin, "password.update", {}, now, user=user.username)
     _notify_password_changed(tx, user, now)
     return user
@@ -181,7 +182,7 @@ def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
 
 def _revoke_credentials(tx: Transaction, username: str, now: datetime) -> None:
     """Revoke every key, session, token, link and pending device code of a user."""
-    owner = f"user:{username}"
+    owner = Account.format_user(username)
     bulk_revocation.revoke(tx, owner, KEYS, now)
     sessions.terminate_all(tx, owner, now)
     for link in list(tx.find(Link, "user", username)):
@@ -278,9 +279,9 @@ def is_valid_link(view: View, link: Link, now: datetime) -> bool:
 
     Offboarding and demotion delete such links, but not on a member that runs an earlier release.
     """
-    kind, _, name = link.created_by.partition(":")
-    issuer = view.get(User, name) if kind == "user" else None
-    permitted = kind != "user" or (
+    username = Account(link.created_by).user
+    issuer = view.get(User, username) if username else None
+    permitted = username is None or (
         issuer is not None and issuer.admin and sso_confirmation.has_access(view, issuer, now)
     )
     return permitted and link.expires_at > now
@@ -309,7 +310,7 @@ def use_password_link(
     link = find_link(tx, token_hash, "password", now)
     tx.delete(link)
     # The old password may have been compromised.
-    sessions.terminate_all(tx, f"user:{link.username}", now)
+    sessions.terminate_all(tx, Account.format_user(link.username), now)
     user = _change(tx, link.username, now, password_hash=password_hash)
     audit.record(tx, origin, "password.reset.finish", {}, now, user=user.username)
     _notify_password_changed(tx, user, now)

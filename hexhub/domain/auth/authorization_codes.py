@@ -16,7 +16,7 @@ from hexhub.domain.auth import tokens
 from hexhub.domain.auth.tokens import IssuedTokens, TokenInputs
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import OauthRefused
-from hexhub.schema import AuthorizationCode, OauthClient, Session, User
+from hexhub.schema import Account, AuthorizationCode, OauthClient, Session, User
 
 LIFETIME = timedelta(seconds=600)
 CHALLENGE = re.compile(r"[A-Za-z0-9_\-]{43}")
@@ -37,7 +37,7 @@ def create(
     row = AuthorizationCode(
         code_hash=code_hash,
         client=client.client_id,
-        owner=f"user:{username}",
+        owner=Account.format_user(username),
         granted=granted,
         redirect_uri=redirect_uri,
         challenge=challenge,
@@ -75,7 +75,7 @@ def redeem(
         raise OauthRefused("invalid_grant", "Missing required parameter: code_verifier")
     if not _matches_challenge(verifier, row.challenge):
         raise OauthRefused("invalid_grant", "Invalid code verifier")
-    user = tx.get(User, row.owner.partition(":")[2])
+    user = tx.get(User, Account(row.owner).name)
     if user is None or user.disabled:
         raise OauthRefused("invalid_grant", "Invalid authorization code")
     tx.put(msgspec.structs.replace(row, used=True))

@@ -17,7 +17,7 @@ from hexhub.domain.auth import tokens
 from hexhub.domain.auth.tokens import IssuedTokens, TokenInputs
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound, OauthRefused
-from hexhub.schema import DeviceCode, OauthClient, Session, Token
+from hexhub.schema import Account, DeviceCode, OauthClient, Session, Token
 
 LIFETIME = timedelta(seconds=600)
 INTERVAL_S = 5
@@ -110,14 +110,13 @@ def approve(
     if scopes.allows_write(granted) and not two_factor:
         raise Invalid({"scopes": TWO_FACTOR_NEEDED})
     sessions.create(tx, origin, session, now)
-    return _change(
-        tx, row, state=APPROVED, owner=f"user:{username}", session=session.id, granted=granted
-    )
+    owner = Account.format_user(username)
+    return _change(tx, row, state=APPROVED, owner=owner, session=session.id, granted=granted)
 
 
 def deny(tx: Transaction, user_code: object, username: str, now: datetime) -> DeviceCode:
     """Deny a pending device authorization. Raises NotFound."""
-    row, owner = find_pending(tx, user_code, now), f"user:{username}"
+    row, owner = find_pending(tx, user_code, now), Account.format_user(username)
     denied = (code for code in tx.find(DeviceCode, "owner", owner) if code.state == DENIED)
     sessions.limit_codes(tx, denied)
     return _change(tx, row, state=DENIED, owner=owner)

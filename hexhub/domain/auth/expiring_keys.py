@@ -13,7 +13,7 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.domain.core import audit_params, events, settings
-from hexhub.schema import Key, Setting
+from hexhub.schema import Account, Key, Setting
 
 NOTICE_PERIOD = timedelta(days=7)
 NOTIFIED_UNTIL = "keys_told_until"
@@ -61,15 +61,14 @@ def notify_owners(tx: Transaction, lookups: list[str], until: datetime, now: dat
         if key is None or key.revoke_at is None or not is_due(key, watermark, now):
             continue
         count += 1
-        kind, _, owner = key.owner.partition(":")
-        organization = owner if kind == "org" else None
+        owner = Account(key.owner)
         day = f"{key.revoke_at:%Y-%m-%d}"
         data = audit_params.key(key) | {
-            "owner": owner,
+            "owner": owner.name,
             "expires_on": day,
             "expires_at": key.revoke_at.isoformat(),
         }
-        events.announce(tx, "key.expiring", data, now, organization=organization)
+        events.announce(tx, "key.expiring", data, now, organization=owner.org)
         link = keys.page_path(key.owner)
         keys.notify_owner(tx, key.owner, "key_expiring", key.name, now, day=day, link=link)
     if until > watermark:

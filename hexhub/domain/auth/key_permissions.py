@@ -12,7 +12,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.errors import Forbidden, Invalid
 from hexhub.formats.configuration import key_presets
 from hexhub.formats.text.spelling import nearest
-from hexhub.schema import PUBLIC, Organization, Package, Permission
+from hexhub.schema import PUBLIC, Account, Organization, Package, Permission
 from hexhub.schema.access_types import PERMISSION_TYPES, Domain, find_domain
 
 PERMISSIONS_MAX = 100
@@ -82,8 +82,7 @@ def require_grantable(
     given = [each for each in given if each.domain != "admin"]
     if origin.operator:
         return
-    kind, _, name = owner.partition(":")
-    organization = name if kind == "org" else None
+    organization = Account(owner).org
     for each in given:
         if not permissions.may_delegate(origin.actor, each, organization):
             text = ":".join(filter(None, (each.domain, each.resource)))
@@ -128,10 +127,10 @@ def parse(owner: str, item: object) -> Permission:
         raise Invalid({"permissions": {"resource": f"is misspelled as {typo!a}"}})
     resource = item.get("resource")
     resource = None if resource == "" else resource
-    kind, _, name = owner.partition(":")
-    domain = _parse_domain(item.get("domain"), resource, of_organization=kind == "org")
-    if domain == "organization" and resource is None and kind == "org":
-        resource = name
+    organization = Account(owner).org
+    domain = _parse_domain(item.get("domain"), resource, of_organization=bool(organization))
+    if domain == "organization" and resource is None:
+        resource = organization
     if resource is not None and validation.text(resource):
         raise Invalid({"permissions": {"resource": "expected type string"}})
     if not PERMISSION_TYPES[domain].accepts(resource):
@@ -167,12 +166,12 @@ def _parse_domain(name: object, resource: object, *, of_organization: bool) -> D
 
 def _access_problem(view: View, owner: str, domain: Domain, resource: str | None) -> str | None:
     """Return an error message if the owner lacks the access that the key would grant."""
-    kind, _, name = owner.partition(":")
+    account = Account(owner)
     if domain == "organization":
-        own = kind == "org" and resource == name
+        own = account.org and resource == account.org
         return None if own else "only a key of the organization itself can administer it"
     if domain in ("hub", "admin"):
-        own = kind == "user" and users.find(view, name).admin
+        own = account.user and users.find(view, account.user).admin
         return None if own else "only a hub administrator can have this permission"
     if (domain, resource) == ("repository", PUBLIC):  # every key may fetch public packages
         return None
@@ -183,10 +182,10 @@ def _access_problem(view: View, owner: str, domain: Domain, resource: str | None
         if project and (problem := validation.project_name(name_patterns.to_example(project))):
             return f"no project can have this name: {problem}"
         allowed = (
-            organization == name
-            if kind == "org"
+            organization == account.org
+            if account.org
             else view.get(Organization, organization) is not None
-            and organizations.role_of(view, organization, name) is not None
+            and organizations.role_of(view, organization, account.name) is not None
         )
         return None if allowed else NO_ACCESS
     if domain == "fetch":
@@ -199,7 +198,8 @@ def _access_problem(view: View, owner: str, domain: Domain, resource: str | None
         return f"the package {resource!s:.100} does not exist, or the key's owner cannot fetch it"
     if domain == "package":
         repository, _, package = str(resource).partition("/")
-        actor = Actor(organization=name) if kind == "org" else Actor(user=users.find(view, name))
+        user = None if account.org else users.find(view, account.name)
+        actor = Actor(user=user, organization=account.org)
         allowed = view.get(Package, repository, package) is not None and permissions.is_owner(
             view, actor, repository, package, "maintainer"
         )

@@ -17,7 +17,7 @@ from cluster import View
 from hexhub.domain.accounts import effective_credentials, permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.formats.crypto.access_token import Claims
-from hexhub.schema import Key, Token, User
+from hexhub.schema import Account, Key, Token, User
 
 PREFIX = "offline"
 
@@ -58,8 +58,8 @@ def row_of(view: View, claims: Claims, lifetime: timedelta) -> Token | None:
 
 
 def _generation(view: View, owner: str) -> int:
-    kind, _, name = owner.partition(":")
-    user = view.get(User, name) if kind == "user" else None
+    username = Account(owner).user
+    user = view.get(User, username) if username else None
     return user.token_generation if user else 0
 
 

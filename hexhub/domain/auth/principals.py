@@ -22,7 +22,7 @@ from hexhub.domain.accounts import (
 )
 from hexhub.domain.auth import job_keys
 from hexhub.domain.core.actors import Actor, JobGrant
-from hexhub.schema import Key, Organization, Session, Token, User
+from hexhub.schema import Account, Key, Organization, Session, Token, User
 
 
 def of_key(view: View, rows: list[Key], now: datetime) -> Actor | None:
@@ -66,12 +66,12 @@ def _confirmed(view: View, actor: Actor, now: datetime) -> Actor:
 
 
 def _active_owner(view: View, owner: str, key: Key | None = None) -> Actor | None:
-    kind, _, name = owner.partition(":")
+    account = Account(owner)
     creators = (key.made_by,) if key and key.made_by else ()
-    if kind == "org":
+    if name := account.org:
         exists = view.get(Organization, name) is not None
         return Actor(organization=name, key=key, creators=creators) if exists else None
-    user = view.get(User, name)
+    user = view.get(User, account.name)
     return Actor(user=user, key=key, creators=creators) if user and not user.disabled else None
 
 

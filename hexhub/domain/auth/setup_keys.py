@@ -14,7 +14,7 @@ from hexhub.domain.auth import device_codes, keys, oauth_clients, principals
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import OauthRefused
-from hexhub.schema import Key, User
+from hexhub.schema import Account, Key, User
 
 LIFETIME = timedelta(days=365)
 NAME_PREFIX = "hexhub-setup"
@@ -27,7 +27,7 @@ def issue(
 ) -> Key:
     """Exchange an approved device code for a key, once. Raises OauthRefused."""
     code, session = device_codes.find_approved(tx, oauth_clients.SETUP, code_hash, now)
-    user = tx.get(User, session.owner.removeprefix("user:"))
+    user = tx.get(User, Account(session.owner).name)
     if user is None or user.disabled:
         raise OauthRefused("access_denied", "The account is disabled")
     sessions.terminate(tx, session)
@@ -47,6 +47,6 @@ def issue(
 def revoke_own(tx: Transaction, origin: Origin, lookup: str, now: datetime) -> None:
     """Revoke a setup key for its holder, even a blocked one. Holding a shared CI key must not suffice."""
     key = effective_credentials.get_key(tx, lookup)
-    user = tx.get(User, key.owner.removeprefix("user:")) if key else None
+    user = tx.get(User, name) if key and (name := Account(key.owner).user) else None
     if key and user and key.name.startswith(NAME_PREFIX) and not key.revoked(now):
         keys.revoke_row(tx, replace(origin, actor=Actor(user=user, key=key)), key, now)

@@ -24,7 +24,7 @@ from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin, Params
 from hexhub.errors import Malformed, NotFound, OauthRefused
 from hexhub.formats.crypto.access_token import Claims, TokenKey, scope_claim
-from hexhub.schema import Key, OauthClient, Session, Token
+from hexhub.schema import Account, Key, OauthClient, Session, Token
 
 ACCESS_LIFETIME = timedelta(seconds=1800)
 """Must be above 300 s: with less left, clients refresh before every command."""
@@ -62,7 +62,7 @@ def issue(
 
     The refresh token expires with the session. Refreshing does not extend it. Raises SsoRequired.
     """
-    sso_confirmation.require(tx, session.owner.removeprefix("user:"), now)
+    sso_confirmation.require(tx, Account(session.owner).name, now)
     found = scopes.expand_repositories(tx, session.owner, granted)
     until = now + ACCESS_LIFETIME
     refresh = mint.key.sign(Claims(session.owner, mint.refresh_id, found, session.expires_at), now)
@@ -223,7 +223,7 @@ def revoke_of_key(tx: Transaction, origin: Origin, owner: str, jti: str, now: da
         raise NotFound
     revoke(tx, row, now)
     params: Params = {"id": row.jti, "key": key.name, "client_id": row.client}
-    audit.record(tx, origin, "token.revoke", params, now, user=owner.partition(":")[2])
+    audit.record(tx, origin, "token.revoke", params, now, user=Account(owner).name)
 
 
 def revoke_presented(

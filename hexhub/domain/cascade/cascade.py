@@ -64,7 +64,7 @@ def _child_rows(
     for table, link in _children(type(row)):
         if table in keep:
             continue
-        values = (link.prefix + part for part in _key(row))
+        values = map(link.format_key, _key(row))
         for child in _select(view, table, dict(zip(link.fields, values, strict=True))):
             yield link, child
 

@@ -59,12 +59,12 @@ Action: TypeAlias = Effect | Refuse | Callable[[Transaction, Any, Context], None
 
 @dataclass(frozen=True, slots=True)
 class ChildOf:
-    """`fields` hold the key of a row in `parent`, after an optional `prefix` such as `user:`."""
+    """`fields` hold the key of a row in `parent`, as `format_key` writes it."""
 
     parent: type[Record]
     fields: tuple[str, ...]
     delete: Action = DELETE
-    prefix: str = ""
+    format_key: Callable[[str], str] = str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,8 +171,8 @@ def _delete_lock(tx: Transaction, row: s.ProjectLock, context: Context) -> None:
 OF_USER = ChildOf(s.User, ("username",))
 OF_ORGANIZATION = ChildOf(s.Organization, ("organization",))
 OF_REPOSITORY = ChildOf(s.Organization, ("repository",))
-OWNED_BY_USER = ChildOf(s.User, ("owner",), prefix="user:")
-
+OWNED_BY_USER = ChildOf(s.User, ("owner",), format_key=s.Account.format_user)
+OWNED_BY_ORGANIZATION = ChildOf(s.Organization, ("owner",), format_key=s.Account.format_org)
 ONE_PER_USER = AtMost(1, per=s.User)
 BY_USERS = Managed("users")
 BY_ADMINISTRATORS = Managed("administrators")
@@ -192,13 +192,13 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.Key: (
         Expires("expired_rows", "an hour after a job key ends, and 90 days after any other"),
         OWNED_BY_USER,
-        ChildOf(s.Organization, ("owner",), prefix="org:"),
+        OWNED_BY_ORGANIZATION,
     ),
     s.KeyUse: (AtMost(1, per=s.Key), ChildOf(s.Key, ("lookup",))),
     s.Revocations: (Expires("pending_revocations", "after its owner is deleted"),),
     s.Session: (AFTER_EXPIRY, OWNED_BY_USER),
     s.SessionUse: (AtMost(1, per=s.Session), ChildOf(s.Session, ("session",))),
-    s.Token: (AFTER_EXPIRY, OWNED_BY_USER, ChildOf(s.Organization, ("owner",), prefix="org:")),
+    s.Token: (AFTER_EXPIRY, OWNED_BY_USER, OWNED_BY_ORGANIZATION),
     s.DeviceCode: (AFTER_EXPIRY, OWNED_BY_USER),
     s.AuthorizationCode: (AFTER_EXPIRY, OWNED_BY_USER),
     s.OauthClient: (BY_ADMINISTRATORS,),

@@ -32,6 +32,7 @@ from hexhub.formats.repository.download_events import (
 )
 from hexhub.formats.text.plurals import pluralize
 from hexhub.schema import (
+    Account,
     DownloadGap,
     DownloadRecord,
     FormerUser,
@@ -82,8 +83,8 @@ class Filter:
     def owner(self) -> str:
         """The owner of the credentials, as stored."""
         if self.user:
-            return f"user:{self.user.lower()}"
-        return f"org:{self.org.lower()}" if self.org else ""
+            return Account.format_user(self.user.lower())
+        return Account.format_org(self.org.lower()) if self.org else Account.UNKNOWN
 
     @property
     def job_source(self) -> str:
@@ -233,13 +234,13 @@ def _visible_accounts(view: View, viewer: Viewer, *, hub_wide: bool) -> list[str
     if user.admin and hub_wide:
         return None
     memberships = view.find(Membership, "user", user.username)
-    administered = (f"org:{each.organization}" for each in memberships if each.role == "admin")
-    return [f"user:{user.username}", *administered]
+    administered = (each.organization for each in memberships if each.role == "admin")
+    return [Account.format_user(user.username), *map(Account.format_org, administered)]
 
 
 def _require_known_owner(view: View, wanted: Filter) -> None:
     """A misspelled name must not look like an account without downloads."""
-    name = wanted.owner.partition(":")[2]
+    name = Account(wanted.owner).name
     account = view.get(User, name) if wanted.user else view.get(Organization, name)
     if name and account is None and view.get(FormerUser, name) is None:
         kind = "user" if wanted.user else "organization"

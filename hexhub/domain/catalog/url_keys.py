@@ -10,7 +10,7 @@ from hexhub.domain.auth import keys
 from hexhub.domain.catalog import packages
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import PUBLIC, Key, Permission
+from hexhub.schema import PUBLIC, Account, Key, Permission
 from hexhub.schema.access_types import find_domain
 
 
@@ -35,5 +35,5 @@ def create(
         raise Invalid({"kind": "must be feed or badge"})
     about = name if repository == PUBLIC else f"{repository}-{name}"
     given = (Permission(domain=domain, resource=f"{repository}/{name}"),)
-    owner = f"user:{origin.actor.user.username}"
+    owner = Account.format_user(origin.actor.user.username)
     return keys.add(tx, origin, owner, f"{kind}-{about}", given, None, secret_hash, now)

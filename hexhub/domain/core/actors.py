@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from hexhub.domain.core import name_patterns
-from hexhub.schema import Key, Permission, Token, User
+from hexhub.schema import Account, Key, Permission, Token, User
 
 CLI_CLIENT_ID = "b3f1c6d2-7a94-4e08-8c5b-2d6e9f0a41c7"
 """The OAuth client of `hexhub login`. The admin scopes are valid only for this client."""
@@ -59,7 +59,7 @@ class Actor:
         """The names of the users accountable for this credential."""
         names = [self.user.username] if self.user else []
         creators = (*self.creators, (self.key.made_by if self.key else None) or "")
-        names += [each.removeprefix("user:") for each in creators if each.startswith("user:")]
+        names += [name for each in creators if (name := Account(each).user)]
         return tuple(dict.fromkeys(names))
 
     def acting_on(self, repository: str, package: str | None) -> Actor:

@@ -27,7 +27,7 @@ from hexhub.domain.core.budget import Budget
 from hexhub.domain.core.credential_sources import identity_of
 from hexhub.domain.core.governance import governing_organization
 from hexhub.errors import Malformed
-from hexhub.schema import AuditRecord, Author, Package, User
+from hexhub.schema import Account, AuditRecord, Author, Package, User
 
 BATCH_MAX = 200
 PER_PAGE = 100
@@ -63,10 +63,11 @@ class Origin:
     def by(self) -> str:
         """The author of the change: `user:NAME`, `org:NAME`, `operator` or `nobody`."""
         if self.actor.user is not None:
-            return f"user:{self.actor.user.username}"
+            return Account.format_user(self.actor.user.username)
         if self.operator:
-            return "operator"
-        return f"org:{self.actor.organization}" if self.actor.organization else "nobody"
+            return Account.OPERATOR
+        organization = self.actor.organization
+        return Account.format_org(organization) if organization else Account.ANONYMOUS
 
     @property
     def creator(self) -> str:
@@ -243,7 +244,7 @@ def standard_fields(record: Mapping[str, Any]) -> Params:
     return {
         "position": record.get("place"),
         "timestamp": record.get("moment"),
-        "actor": "anonymous" if by == "nobody" else by,
+        "actor": "anonymous" if by == Account.ANONYMOUS else by,
     }
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hexhub.domain.core import provenance
 from hexhub.domain.core.audit import Params, subject_id
 from hexhub.domain.core.events import format_timestamp
-from hexhub.schema import Key, Organization, Package, Release, User
+from hexhub.schema import Account, Key, Organization, Package, Release, User
 from hexhub.schema.access_types import Level
 
 
@@ -72,13 +72,13 @@ def owner(of: Package, level: Level, who: Params) -> Params:
 
 def key(row: Key) -> Params:
     """Serialize an API key for an audit record, without its secret."""
-    kind, _, name = row.owner.partition(":")
+    owner = Account(row.owner)
     return {
         "id": subject_id(row.created_at),
         "name": row.name,
         "permissions": [{"domain": p.domain, "resource": p.resource} for p in row.permissions],
-        "user": {"username": name} if kind == "user" else None,
-        "organization": {"name": name} if kind == "org" else None,
+        "user": {"username": owner.user} if owner.user else None,
+        "organization": {"name": owner.org} if owner.org else None,
     }
 
 

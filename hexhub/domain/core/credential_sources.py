@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hexhub.domain.core.actors import Actor
 from hexhub.formats.repository.download_events import Downloader, credential_identity
-from hexhub.schema import Key
+from hexhub.schema import Account, Key
 from hexhub.schema.download_history import short_digest
 
 SOURCE_LENGTH_MAX = 128
@@ -16,7 +16,7 @@ def source_of(actor: Actor) -> Downloader:
         return _source_of_key(key)
     if token := actor.token:
         return Downloader(token.owner, "oauth", short_digest(token.session or ""), "")
-    return Downloader(f"user:{actor.name}", "password", "", "")
+    return Downloader(Account.format_user(str(actor.name)), "password", "", "")
 
 
 def identity_of(actor: Actor) -> str | None:

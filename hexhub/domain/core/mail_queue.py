@@ -21,7 +21,7 @@ from hexhub.domain.core import audit, numbering
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import NotFound
 from hexhub.formats.crypto import sealed
-from hexhub.schema import Mail, Membership, Organization, User
+from hexhub.schema import Account, Mail, Membership, Organization, User
 
 CLAIM_FOR = timedelta(minutes=1)
 FIRST_RETRY = timedelta(seconds=30)
@@ -129,7 +129,7 @@ def queue_for_owner(
     tx: Transaction, owner: str, template: str, values: Mapping[str, str], now: datetime
 ) -> None:
     """Queue an email to the owner of a key: `user:NAME` or `org:NAME`."""
-    queue_for_users(tx, [owner.partition(":")[2]], template, values, now)
+    queue_for_users(tx, [Account(owner).name], template, values, now)
 
 
 def unsubscribe_token(hashing_key: bytes, username: str, template: str) -> str:

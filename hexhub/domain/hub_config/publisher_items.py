@@ -14,16 +14,14 @@ from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import grants, publisher_authority, stopped_publishers
+from hexhub.domain.accounts.publisher_authority import CheckTime, SsoBlocks
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.domain.core.managed_items import get_managed
 from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers, removed_publishers
-from hexhub.domain.trusted_publishing.config_values import (
-    export_value,
-    name_of,
-    value_of,
-)
-from hexhub.schema import PUBLIC, AppliedPart, Publisher
+from hexhub.domain.trusted_publishing.config_values import export_value, name_of, value_of
+from hexhub.domain.trusted_publishing.removed_publishers import Kind, Tombstone
+from hexhub.schema import PUBLIC, Account, Publisher
 from hexhub.schema.trusted_publishing import NO_GRANTOR
 
 PUBLISHER = "publisher"
@@ -36,10 +34,10 @@ def list_current(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
     by_name: dict[Name, list[Publisher]] = {}
     for row in view.scan(Publisher, *prefix):
         by_name.setdefault(name_of(row), []).append(row)
-    return ((name, export_value(_best(view, rows))) for name, rows in by_name.items())
+    return ((n, export_value(_best(view, rows, SsoBlocks.IGNORE))) for n, rows in by_name.items())
 
 
-def _best(view: View, twins: list[Publisher], now: datetime | None = None) -> Publisher:
+def _best(view: View, twins: list[Publisher], now: CheckTime) -> Publisher:
     """Of the publishers that one entry matches, return the newest with the fewest problems."""
     return min(
         reversed(twins), key=lambda row: len([*publisher_authority.find_problems(view, row, now)])
@@ -75,10 +73,10 @@ def find_edited(view: View, name: Name, wanted: Mapping[Name, Any]) -> Name | No
 
 def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None:
     """Why an entry without a publisher is not applied; None if it is new, or can be restored."""
-    mark = removed_publishers.find(view, name) or _find_source_mark(view, name, value)
-    if mark and mark.account is None and _is_edit_settled(view, name, value, now):
-        mark = None
-    if mark is None and get_managed(view, PUBLISHER, name) is None:
+    tombstone = _find_tombstone(view, name, value)
+    if tombstone and tombstone.was_edited and _is_edit_settled(view, name, value, now):
+        tombstone = None
+    if tombstone is None and get_managed(view, PUBLISHER, name) is None:
         return None
     repository, package = name[:2]
     fetches = value.get("repositories") or ([] if repository == PUBLIC else [repository])
@@ -89,14 +87,14 @@ def skip_reason(view: View, name: Name, value: Any, now: datetime) -> str | None
     if repository == PUBLIC and (
         problem := publisher_authority.account_problem(view, package, owner, now)
     ):
-        return f"its owner {publisher_authority.to_name(owner)} {problem}"
+        return f"its owner {Account(owner).name} {problem}"
     for each, grantor in grantors.items():
         problem = publisher_authority.grantor_problem(view, grantor, each, now)
         if problem and grantor != NO_GRANTOR:
             return f"it cannot fetch from {each}, because {problem}"
-    creator = mark.account if mark else None
+    creator = tombstone and tombstone.creator
     if creator and removed_publishers.has_left(view, repository, package, creator, now):
-        return f"its creator {publisher_authority.to_name(creator)} no longer has access"
+        return f"its creator {Account(creator).name} no longer has access"
     return None
 
 
@@ -104,14 +102,16 @@ def _is_edit_settled(view: View, name: Name, value: Any, now: datetime) -> bool:
     """Whether the publisher that an entry was once edited into works, or worked until a prune."""
     rows = _same_source(view, name, value)
     works = any(not any(publisher_authority.find_problems(view, row, now)) for row in rows)
-    return works or removed_publishers.was_pruned(view, _source_of(view, name, value))
+    source = _source_of(view, name, value)
+    return works or removed_publishers.find(view, Kind.PRUNED_SOURCE, source) is not None
 
 
-def _find_source_mark(view: View, name: Name, value: Any) -> AppliedPart | None:
+def _find_tombstone(view: View, name: Name, value: Any) -> Tombstone | None:
     """While a source has a publisher, another entry for it is an addition and no restoration."""
-    if any(_same_source(view, name, value)):
-        return None
-    return removed_publishers.find_source(view, _source_of(view, name, value))
+    of_entry = removed_publishers.find(view, Kind.ENTRY, name)
+    if of_entry or any(_same_source(view, name, value)):
+        return of_entry
+    return removed_publishers.find(view, Kind.STOPPED_SOURCE, _source_of(view, name, value))
 
 
 def _source_of(view: View, name: Name, value: Any) -> tuple[str, str, str]:
@@ -141,7 +141,7 @@ def put(
         value.get("environment"),
         value.get("repositories"),
         now,
-        expected=True,
+        from_hub_config=True,
     )
     row = _with_named_authority(tx, default, value, now)
     if edited and (former := _matching(tx, edited)):
@@ -161,13 +161,11 @@ def _with_named_authority(view: View, row: Publisher, value: Any, now: datetime)
 
 def _with_former_authority(view: View, row: Publisher, former: Publisher, value: Any) -> Publisher:
     # Repositories that reappear with a moved, removed or stopped publisher's entry were not added by an edit.
-    mark = removed_publishers.find(view, name_of(row))
+    tombstone = removed_publishers.find(view, Kind.ENTRY, name_of(row))
     named = value.get("grantors", {})
-    added = (
-        {n: named.get(n, NO_GRANTOR) for n in row.fetches}
-        if mark and mark.account
-        else row.grantors
-    )
+    added = row.grantors
+    if tombstone and tombstone.creator:
+        added = {name: named.get(name, NO_GRANTOR) for name in row.fetches}
     # An entry cannot state that a private package's publisher fetches nothing.
     is_unchanged = value.get("repositories") == value_of(former).get("repositories")
     fetches = former.fetches if is_unchanged else row.fetches
@@ -210,7 +208,7 @@ def _find_notices(view: View, wanted: Mapping[Name, Any], now: datetime) -> Iter
 
 def _describe_difference(view: View, row: Publisher, value: Any) -> ChangeNotice | None:
     owner = value.get("owner", row.acts_for).lower()
-    is_same_owner = owner in (row.acts_for, publisher_authority.to_name(row.acts_for))
+    is_same_owner = owner in (row.acts_for, Account(row.acts_for).name)
     named = value.get("grantors", {})
     if is_same_owner and all(row.grantors.get(n, each) == each for n, each in named.items()):
         return None
@@ -220,5 +218,5 @@ def _describe_difference(view: View, row: Publisher, value: Any) -> ChangeNotice
         f"The publisher {grants.from_publisher(view, row).name} differs from its entry: "
         f"it acts for {row.acts_for or 'the first owner'}{stored}. An apply changes neither.",
         "Update the entry, or run this with --owner or --fetch: "
-        f"{publisher_authority.reassign_command(view, row, None)}",
+        f"{publisher_authority.reassign_command(view, row, SsoBlocks.IGNORE)}",
     )

@@ -30,6 +30,7 @@ from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import governance
 from hexhub.schema import (
     PUBLIC,
+    Account,
     FormerUser,
     GroupRole,
     Invitation,
@@ -64,7 +65,7 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
     deleted = view.get(FormerUser, username.lower())
     user = None if deleted else users.find(view, username)
     name = user.username if user else username.lower()
-    owner = f"user:{name}"
+    owner = Account.format_user(name)
     members = list(view.find(Membership, "user", name))
     created = grant_kinds.created_by(view, name, now)
     return {
@@ -99,7 +100,7 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
 def _fetch_grants(view: View, username: str) -> Iterator[Grant]:
     for row in view.scan(Publisher):
         for repository, grantor in row.grantors.items():
-            if grantor in (f"user:{username}", f"admin:{username}"):
+            if grantor in (Account.format_user(username), Account.format_admin(username)):
                 yield grants.from_fetch_access(row, repository)
 
 
@@ -219,21 +220,20 @@ def _access_problem(view: View, row: Publisher, now: datetime) -> str | None:
 
 
 def _publisher_problem(view: View, row: Publisher, grant: Grant, now: datetime) -> str | None:
-    kind, _, name = grant.created_by.partition(":")
-    owner = view.get(Owner, row.repository, row.package, name)
+    creator = Account(grant.created_by)
+    owner = view.get(Owner, row.repository, row.package, creator.name)
     is_owner = owner is not None and owner.level == "full"
     if not grant.organization:
-        user = view.get(User, name)
-        if kind != "user" or (is_owner and user and sso_confirmation.has_access(view, user, now)):
+        user = view.get(User, creator.name)
+        if not creator.user or (is_owner and user and sso_confirmation.has_access(view, user, now)):
             return None
     return _creator_problem(view, grant, "read" if is_owner else "admin", now)
 
 
 def _creator_problem(view: View, grant: Grant, role: str, now: datetime) -> str | None:
-    if grant.created_by == "operator":
+    if grant.created_by == Account.OPERATOR:
         return None
-    kind, _, name = grant.created_by.partition(":")
-    if kind != "user":
+    if not (name := Account(grant.created_by).user):
         return "still works, but its creator is unknown"
     user, held = view.get(User, name), organizations.role_of(view, grant.organization, name)
     if user is None:

@@ -28,6 +28,7 @@ from hexhub.errors import Errors, Invalid
 from hexhub.formats.text.control_characters import has_controls
 from hexhub.schema import (
     PUBLIC,
+    Account,
     FormerUser,
     Key,
     Package,
@@ -136,7 +137,7 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
     mail_queue.queue_for_users(
         tx, [user.username], "account_deleted", {"username": user.username}, now
     )
-    bulk_revocation.revoke(tx, f"user:{user.username}", ACCOUNT, now)
+    bulk_revocation.revoke(tx, Account.format_user(user.username), ACCOUNT, now)
     tx.put(msgspec.structs.replace(user, disabled=True))  # excludes the user from the report emails
     offboarding.offboard(tx, origin, user.username, now)
     stopped_publishers.report_deleted_owner(tx, users.list_ownerships(tx, user.username), now)

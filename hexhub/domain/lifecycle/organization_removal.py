@@ -19,6 +19,7 @@ from hexhub.domain.operations import batches, upstreams
 from hexhub.errors import Invalid
 from hexhub.schema import (
     PUBLIC,
+    Account,
     ExpiredRelease,
     FormerUser,
     Key,
@@ -54,7 +55,7 @@ def preview(view: View, name: str) -> RemovalPreview:
     return RemovalPreview(
         packages=tuple(sorted(names)),
         members=tuple(member.username for member in view.scan(Membership, name)),
-        keys=sum(1 for _ in view.find(Key, "owner", f"org:{name}")),
+        keys=sum(1 for _ in view.find(Key, "owner", Account.format_org(name))),
         policies=view.count(Policy, name),
         left_without_owner=_left_without_owner(view, name),
     )

@@ -35,6 +35,7 @@ from hexhub.domain.trusted_publishing import publishers, removed_publishers
 from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import (
     PUBLIC,
+    Account,
     Owner,
     Package,
     Publisher,
@@ -209,7 +210,7 @@ def _switch(
     if repository == PUBLIC:  # now that it is private, an omitted organization must be refused
         public_packages.refuse_name(tx, origin, name, now)
     if target == PUBLIC:
-        publisher_authority.set_first_owner(tx, name, None, now)
+        publisher_authority.set_first_owner(tx, name, now)
     if publishing_rules.get_rules(tx, target, name).trusted_only:
         publishing_rules.set_trusted_only(tx, target, name, True, now)
     for row in publishers.of_package(tx, target, name):
@@ -267,16 +268,16 @@ def _drop_publishers(
 
 def _may_follow(view: View, row: Publisher, target: str, now: datetime) -> bool:
     """Whether a publisher's owner and creator may give its jobs access to the whole target."""
-    if target == PUBLIC or row.acts_for == f"org:{target}":
+    if target == PUBLIC or row.acts_for == Account.format_org(target):
         return True
     # The target becomes the owner, so nothing that later happens to this user stops the publisher.
-    kind, _, owner = row.acts_for.partition(":")
-    if kind == "user" and organizations.role_of(view, target, owner) is None:
+    owner = Account(row.acts_for).user
+    if owner and organizations.role_of(view, target, owner) is None:
         return False
     creator = grants.creator(view, row.created_by, row.created_at)
-    if creator == "operator":
+    if creator == Account.OPERATOR:
         return True
-    user = view.get(User, creator.partition(":")[2])
+    user = view.get(User, Account(creator).name)
     if user is None or not sso_confirmation.has_access(view, user, now):
         return False
     is_member = organizations.role_of(view, target, user.username) is not None

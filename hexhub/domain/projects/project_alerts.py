@@ -30,6 +30,7 @@ from hexhub.domain.projects.lock_findings import (
 from hexhub.formats.dependencies.lockfile import LockedRelease
 from hexhub.schema import (
     PUBLIC,
+    Account,
     DayFindings,
     Membership,
     Organization,
@@ -194,13 +195,9 @@ def recipients(
     """Return the organization's administrators and, except for an old tag, the last uploader."""
     rows = (view.get(Membership, lock.organization, name) for name in administrators)
     found = [row.username for row in rows if row is not None and row.role == "admin"]
-    kind, _, name = lock.uploaded_by.partition(":")
+    name = Account(lock.uploaded_by).user
     is_old_tag = refs.is_tag(lock) and lock.uploaded_at + projects.STALE_AFTER <= now
-    if (
-        kind == "user"
-        and not is_old_tag
-        and view.get(Membership, lock.organization, name) is not None
-    ):
+    if name and not is_old_tag and view.get(Membership, lock.organization, name) is not None:
         found.append(name)
     return list(dict.fromkeys(found))
 

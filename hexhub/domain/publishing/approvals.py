@@ -139,7 +139,7 @@ def publish(
             tx.delete(superseded)
             release = objects.superseding(release, superseded.release)
         if owner is not None:  # before the uploader briefly becomes the owner
-            publisher_authority.set_first_owner(tx, name, owner, now)
+            publisher_authority.set_first_owner(tx, name, now, organization=owner)
         result = releases.put(
             tx,
             origin,

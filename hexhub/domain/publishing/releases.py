@@ -106,7 +106,7 @@ def put(
         if repository == PUBLIC:
             assert release.publisher is not None
             tx.put(Owner(repository=repository, package=name, username=release.publisher))
-            publisher_authority.set_first_owner(tx, name, None, now)
+            publisher_authority.set_first_owner(tx, name, now)
     earlier = tx.get(Release, repository, name, release.version)
     release = objects.superseding(release, earlier)
     if earlier is not None:

@@ -26,7 +26,7 @@ from hexhub.domain.sso import (
     requirement,
 )
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import Identity, PendingSignUp, ScimAccount, ScimUser, User
+from hexhub.schema import Account, Identity, PendingSignUp, ScimAccount, ScimUser, User
 
 
 def id_of(issuer: str, subject: str) -> str:
@@ -129,7 +129,7 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
             tx.put(msgspec.structs.replace(account, unlinked=True))
         else:
             tx.delete(account)
-    sessions.terminate_all(tx, f"user:{username}", now)
+    sessions.terminate_all(tx, Account.format_user(username), now)
     group_roles.apply(tx, username, (), group_roles.OIDC, now)
     managed_accounts.forget_sso_address(tx, username, now)
     _audit(tx, origin, "identity.unlink", row, now)

@@ -30,7 +30,7 @@ from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.sso import blocks
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration.durations import parse_duration
-from hexhub.schema import Publisher, Setting, SsoExemption, User
+from hexhub.schema import Account, Publisher, Setting, SsoExemption, User
 
 OFF = "off"
 HOUR = timedelta(hours=1)
@@ -115,7 +115,7 @@ def remove_exemption(tx: Transaction, origin: Origin, username: str, now: dateti
 
 def personal_keys(view: View, username: str, now: datetime) -> list[str]:
     """Name an account's active keys, without those of trusted publishers' jobs."""
-    keys = effective_credentials.active_keys(view, f"user:{username}", now)
+    keys = effective_credentials.active_keys(view, Account.format_user(username), now)
     return sorted(key.name for key in keys if key.provenance is None)
 
 
@@ -130,7 +130,7 @@ def select_affected(view: View, accounts: Iterable[User], now: datetime) -> list
         and (
             user.password_hash is not None
             or user.username in lenders
-            or any(sessions.live(view, owner := f"user:{user.username}", now))
+            or any(sessions.live(view, owner := Account.format_user(user.username), now))
             or any(effective_credentials.active_keys(view, owner, now))
         )
     ]

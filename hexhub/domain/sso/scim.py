@@ -31,6 +31,7 @@ from hexhub.domain.sso import (
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import (
+    Account,
     Identity,
     ScimAccount,
     ScimGroup,
@@ -463,7 +464,7 @@ def _set_active(
 def _reject_own_reactivation(view: View, origin: Origin, user: User) -> None:
     """A deprovisioned administrator may have kept the token that they generated."""
     token = scim_token.current(view) if origin.credential == scim_token.CREDENTIAL else None
-    if token is None or token.created_by != f"user:{user.username}":
+    if token is None or token.created_by != Account.format_user(user.username):
         return
     if suspension_state.SCIM in suspension_state.labels(suspension_state.sources(view, user)):
         problem = (

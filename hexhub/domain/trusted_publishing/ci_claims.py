@@ -142,7 +142,7 @@ def mismatch_reason(kind: str, expected: ExpectedClaims, claims: Mapping[str, An
             "a pull request from a fork can trigger a workflow_run job; "
             "add the claim event_name=workflow_run to the publisher to allow it"
         )
-    if kind == GITLAB:
+    if kind == GITLAB:  # any developer can push an unprotected branch
         wanted.setdefault(PROTECTED, "true")
     for name, value in wanted.items():
         found = claim_text(claims, name)
@@ -162,11 +162,8 @@ def restricted_event(kind: str, claims: Mapping[str, Any]) -> tuple[str, str] | 
     """The claim and value of the job's event, unless only a maintainer can cause that event."""
     is_protected = claim_text(claims, PROTECTED) == "true"
     for name, allowed in MAINTAINER_EVENTS.items():
-        if (
-            is_protected
-            and name == EVENT_CLAIMS[GITLAB]
-            and claim_text(claims, name) in RELAYED_PIPELINES
-        ):
+        is_relayed = name == EVENT_CLAIMS[GITLAB] and claim_text(claims, name) in RELAYED_PIPELINES
+        if is_relayed and is_protected:
             continue
         applies = name == EVENT_CLAIMS.get(kind) or (kind == GENERIC and name in claims)
         if applies and (event := claim_text(claims, name) or "") not in allowed:

@@ -11,12 +11,12 @@ from msgspec import to_builtins
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.errors import Invalid
 from hexhub.formats.configuration.hub_config_file import Publisher
-from hexhub.schema import PUBLIC, Publisher as PublisherRow
+from hexhub.schema import PUBLIC, Account, Publisher as PublisherRow
 from hexhub.schema.trusted_publishing import NO_GRANTOR
 
 AUTHORITY = ("owner", "ignore_sso_block", "grantors")
 """The fields that an apply reads only when it creates the publisher."""
-GRANTOR = re.compile(r"operator|none|(user|admin):[a-z0-9_.-]{1,255}")
+USERNAME = re.compile(r"[a-z0-9_.-]{1,255}")
 
 
 def publisher_value(given: Publisher, repository: str) -> Any:
@@ -26,7 +26,9 @@ def publisher_value(given: Publisher, repository: str) -> Any:
     for name, grantor in (given.grantors or {}).items():
         if name not in repositories:
             raise Invalid({"grantors": f"{name[:100]} is not among the publisher's repositories"})
-        if grantor != f"org:{name}" and not GRANTOR.fullmatch(grantor):
+        account = Account(grantor)
+        is_user = USERNAME.fullmatch(account.user or account.admin or "")
+        if not is_user and grantor not in (Account.OPERATOR, Account.format_org(name), NO_GRANTOR):
             kinds = f"operator, org:{name[:100]}, user:NAME, admin:NAME or none"
             raise Invalid({"grantors": f"must be {kinds}"})
     return to_builtins(

@@ -50,14 +50,13 @@ def add(
     tx: Transaction, origin: Origin, name: object, url: object, kind: object, now: datetime
 ) -> Issuer:
     """Create or update an issuer. Raises Invalid."""
-    problems = {
-        "name": None
-        if isinstance(name, str) and NAME.fullmatch(name)
-        else "must be lower-case letters, digits, - and _",
-        "kind": None if kind in ci_claims.KINDS else f"must be one of {', '.join(ci_claims.KINDS)}",
-        "url": _url_problem(url),
-    }
-    errors = {field: problem for field, problem in problems.items() if problem}
+    errors = {}
+    if not isinstance(name, str) or not NAME.fullmatch(name):
+        errors["name"] = "must be lower-case letters, digits, - and _"
+    if kind not in ci_claims.KINDS:
+        errors["kind"] = f"must be one of {', '.join(ci_claims.KINDS)}"
+    if problem := _url_problem(url):
+        errors["url"] = problem
     other = by_url(tx, url)
     if not errors and other is not None and other.name != name:
         errors = {"url": f"is already used by the issuer {other.name}"}

@@ -48,7 +48,7 @@ def report_repetition(tx: Transaction, row: Publisher) -> None:
 
 
 def report_remaining(
-    tx: Transaction, row: Publisher, now: datetime, fetched: str | None = None
+    tx: Transaction, row: Publisher, now: datetime, *, fetched: str | None = None
 ) -> None:
     """Name the publishers that still admit the jobs of `row`, or let them fetch from `fetched`."""
     find = partial(_find_remaining, ended=row, now=now, fetched=fetched)

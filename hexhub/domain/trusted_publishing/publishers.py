@@ -42,6 +42,7 @@ from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
 from hexhub.formats.text.shell import quote_argument
 from hexhub.schema import (
     PUBLIC,
+    Account,
     Issuer,
     Key,
     Organization,
@@ -60,7 +61,7 @@ PUBLISHERS_MAX = 50
 """The limit per package."""
 CLAIMS_MAX = 10
 TEXT_LENGTH_MAX = 255
-OWNER = re.compile(r"(?:(user|org):)?([\w.-]{1,255})", re.ASCII)
+OWNER_NAME = re.compile(r"[\w.-]{1,255}", re.ASCII)
 _AGE = attrgetter("created_at")
 
 
@@ -163,11 +164,11 @@ def build(
     fetches: object,
     now: datetime,
     *,
-    expected: bool = False,
+    from_hub_config: bool = False,
 ) -> Publisher:
     """Validate a publisher with the default owner and the caller's grants, without storing it.
 
-    A private package need not exist yet. With `expected`, neither does a public one, but jobs can
+    A private package need not exist yet. In hub.yaml, neither does a public one, but jobs can
     publish it only after its first manual release. A pattern is no package, and has no owners, so
     it needs an administrator of the organization.
     """
@@ -177,7 +178,7 @@ def build(
     if not exists:
         if repository == PUBLIC and is_pattern(package):
             raise Invalid({"name": "a pattern covers only private packages: write ORGANIZATION/*"})
-        if repository == PUBLIC and not expected:
+        if repository == PUBLIC and not from_hub_config:
             raise NotFound(f"no package {package}: publish its first release manually")
         if repository != PUBLIC and view.get(Organization, repository) is None:
             raise NotFound(f"no organization {repository}")
@@ -198,12 +199,12 @@ def build(
         environment=_text("environment", environment),
         fetches=(fetched := _fetches(view, origin, repository, fetches)),
         grantors={n: to_grantor(origin.creator, n, privileged=origin.operator) for n in fetched},
-        acts_for="",
+        acts_for=Account.UNKNOWN,
         created_by=origin.creator,
         privileged=origin.operator,
         created_at=now,
     )
-    if not expected:  # A configuration exported by an earlier release must still apply.
+    if not from_hub_config:  # A configuration exported by an earlier release must still apply.
         validation.check(ci_claims.unmatchable(row.kind, row.claims, row.workflow))
     return publisher_authority.with_default_owner(view, row, now)
 
@@ -231,6 +232,7 @@ def _inherit_pins(same_source: Sequence[Publisher]) -> list[Publisher]:
     A pattern shares IDs with all of its organization's publishers, in both directions. The oldest
     publisher's IDs apply, because later ones may belong to the name's next owner.
     """
+    # The oldest pinned publisher of each package, of each owner, and among an owner's patterns.
     of_package: dict[tuple[str, str], Publisher] = {}
     of_owner: dict[str, Publisher] = {}
     of_pattern: dict[str, Publisher] = {}
@@ -263,15 +265,18 @@ def insert(tx: Transaction, origin: Origin, row: Publisher) -> Publisher:
 
 def parse_owner(view: View, repository: str, given: object) -> str:
     """Convert `NAME`, `user:NAME` or `org:NAME` to a publisher's owner. Raises Invalid."""
-    match = OWNER.fullmatch(given.lower()) if isinstance(given, str) else None
-    if match is None:
+    owner = given.lower() if isinstance(given, str) else ""
+    if OWNER_NAME.fullmatch(owner):
+        is_organization = view.get(Organization, owner) is not None
+        owner = Account.format_org(owner) if is_organization else Account.format_user(owner)
+    account = Account(owner)
+    if not OWNER_NAME.fullmatch(account.user or account.org or ""):
         raise Invalid({"owner": "must be the name of a user or an organization"})
-    kind = match[1] or ("org" if view.get(Organization, match[2]) else "user")
-    if repository != PUBLIC and (kind, match[2]) != ("org", repository):
+    if repository != PUBLIC and account.org != repository:
         raise Invalid(
             {"owner": f"a private package's publisher acts for {repository}: omit the owner"}
         )
-    return f"{kind}:{match[2]}"
+    return owner
 
 
 def with_named_owner(view: View, row: Publisher, given: object, now: datetime) -> Publisher:
@@ -280,7 +285,7 @@ def with_named_owner(view: View, row: Publisher, given: object, now: datetime) -
     if row.repository == PUBLIC and (
         problem := publisher_authority.account_problem(view, row.package, owner, now)
     ):
-        name = publisher_authority.to_name(owner)
+        name = Account(owner).name
         raise Invalid({"owner": f"{name} {problem}: name an active full owner of the package"})
     return publisher_authority.with_owner(view, row, owner, now)
 
@@ -317,12 +322,11 @@ def move(tx: Transaction, repository: str, package: str, target: str, now: datet
     rows = list(tx.scan(Publisher, repository, package))
     job_keys.delete_publishers(tx, rows, now)
     for row in rows:
-        grantors = {
-            (target if name == repository else name): row.grantors[name] for name in row.fetches
-        }
+        renamed = {repository: target}
+        grantors = {renamed.get(name, name): row.grantors[name] for name in row.fetches}
         grantors.pop(PUBLIC, None)
-        if target in grantors:
-            grantors[target] = f"org:{target}"
+        if target in grantors:  # the target becomes the owner, and grants itself access
+            grantors[target] = Account.format_org(target)
         moved = msgspec.structs.replace(
             row, repository=target, fetches=tuple(grantors), grantors=grantors
         )
@@ -339,18 +343,18 @@ def exchange(
     secret_hash: str,
     now: datetime,
     repository: str | None = None,
-    only: Permission | None = None,
+    requested: Permission | None = None,
 ) -> Granted | NotGranted:
     """Issue a key for all publishers that match a job, or those of one `repository`.
 
-    `claims` come from a token that `issuer` signed for this hub. With `only`, the key has that
-    permission and no other. Raises AlreadyUsed.
+    `claims` come from a token that `issuer` signed for this hub. With `requested`, the key has
+    that permission and no other. Raises AlreadyUsed.
     """
     # This read makes concurrent exchanges of one token conflict, so only one succeeds.
     if tx.get(SpentToken, token.id) is not None:
         raise AlreadyUsed("this token was already used: request a new one for each exchange")
     # A refusal repeats the requested name, because an upstream's organization is confidential.
-    requested, only = only, job_scopes.resolve(tx, only) if only else None
+    only = job_scopes.resolve(tx, requested) if requested else None
     candidates = _candidate_publishers(tx, issuer, claims)
     named = (
         row
@@ -359,14 +363,16 @@ def exchange(
         and (only is None or job_scopes.is_named_by(row, only))
     )
     event = ci_claims.restricted_event(issuer.kind, claims)
+    fetch = only.resource if only and only.domain == "repository" else None
+    wants_to_publish = only is not None and fetch is None
     matches: list[Publisher] = []
     problems: list[str] = []
     for row in named:
         expected = ExpectedClaims(row.claims, row.workflow, row.environment, row.pinned)
+        # The claims come first, so that only a matching job learns the state of an account.
         why = ci_claims.mismatch_reason(issuer.kind, expected, claims)
-        fetch = only.resource if only is not None and only.domain == "repository" else None
-        why = why or _access_problem(tx, row, fetch, now)
-        if why is None and only is not None and fetch is None:
+        why = why or _access_problem(tx, row, now, fetch=fetch)
+        if why is None and wants_to_publish:  # otherwise, the key only omits that permission
             why = job_keys.event_problem(row, event)
         if why is None:
             matches.append(row)
@@ -383,8 +389,9 @@ def exchange(
             by_owner.setdefault(row.acts_for, []).append(row)
             _pin(tx, row, pins)
     # Unused publishers, also those of other packages, would admit the name's next owner.
-    for row in candidates[:MATCHES_MAX] if pins else ():
-        _pin(tx, row, pins)
+    if pins:
+        for row in candidates[:MATCHES_MAX]:
+            _pin(tx, row, pins)
     issued = [
         _key(tx, rows, issuer, claims, secret_hash, position, now, only)
         for position, rows in enumerate(by_owner.values())
@@ -400,8 +407,8 @@ def exchange(
     return Granted(issued[0], tuple(sorted(set(names))))
 
 
-def _access_problem(view: View, row: Publisher, fetch: str | None, now: datetime) -> str | None:
-    """Why a matching job is refused, with the command that restarts its publisher."""
+def _access_problem(view: View, row: Publisher, now: datetime, *, fetch: str | None) -> str | None:
+    """Why a publisher is stopped, or cannot `fetch`, with the command that restarts it."""
     problem = publisher_authority.owner_problem(view, row, now)
     if problem is None and fetch is not None:
         problem = publisher_authority.fetch_problem(view, row, fetch, now)
@@ -427,7 +434,7 @@ def require_not_stopped(
         if not row.about or row.about != (source.repository or "").casefold():
             continue
         is_same_issuer = issuers.find(view, row.issuer).url == source.issuer
-        if is_same_issuer and (problem := _access_problem(view, row, None, now)):
+        if is_same_issuer and (problem := _access_problem(view, row, now, fetch=None)):
             raise Unauthenticated(f"{repository}/{package}: {problem}")
 
 
@@ -440,16 +447,8 @@ def _pin(tx: Transaction, row: Publisher, pins: dict[str, str]) -> None:
 
 def _write_key(tx: Transaction, origin: Origin, action: str, key: Key, now: datetime) -> None:
     tx.put(key)
-    kind, _, name = key.owner.partition(":")
-    audit.record(
-        tx,
-        origin,
-        action,
-        audit_params.key(key),
-        now,
-        user=name if kind == "user" else None,
-        organization=name if kind == "org" else None,
-    )
+    owner, params = Account(key.owner), audit_params.key(key)
+    audit.record(tx, origin, action, params, now, user=owner.user, organization=owner.org)
 
 
 def revoke_job_key(tx: Transaction, origin: Origin, key: Key, now: datetime) -> None:

@@ -9,12 +9,12 @@ from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import permissions, publisher_authority
-from hexhub.domain.accounts.publisher_authority import account_problem, list_full_owners
+from hexhub.domain.accounts.publisher_authority import account_problem, is_pending, list_full_owners
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.governance import governing_organization
 from hexhub.domain.trusted_publishing import publisher_notices, publishers
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import Publisher
+from hexhub.schema import Account, Publisher
 from hexhub.schema.trusted_publishing import NO_GRANTOR, to_grantor
 
 
@@ -36,15 +36,14 @@ def reassign(
     for name in fetches:
         if name not in row.fetches:
             raise Invalid({"repositories": f"the publisher does not name {name[:100]}"})
-    renewed = {name: to_grantor(origin.creator, name, privileged=True) for name in fetches}
     if owner is not None:
         row = publishers.with_named_owner(tx, row, owner, now)
-    elif publisher_authority.owner_problem(tx, row, now) and not publisher_authority.is_pending(
-        tx, row
-    ):
+    elif publisher_authority.owner_problem(tx, row, now) and not is_pending(tx, row):
         row = _with_successor(tx, origin, row, now)
-    own = {name: row.acts_for for name in fetches if row.acts_for == f"org:{name}"}
-    row = replace(row, grantors=row.grantors | renewed | own)
+    renewed = {name: to_grantor(origin.creator, name, privileged=True) for name in fetches}
+    if (organization := Account(row.acts_for).org) and organization in renewed:
+        renewed[organization] = row.acts_for  # access to its own repository depends on no user
+    row = replace(row, grantors=row.grantors | renewed)
     tx.put(row)
     publishers.audit_change(
         tx, origin, "publisher.reassign", row, now, owner=row.acts_for, grantors=row.grantors
@@ -56,15 +55,15 @@ def reassign(
 def _with_successor(view: View, origin: Origin, row: Publisher, now: datetime) -> Publisher:
     """Select as for a new publisher, but skip blocked owners: one may be the reason for the call."""
     if organization := governing_organization(view, row.repository, row.package):
-        return publisher_authority.with_owner(view, row, f"org:{organization}", now)
+        return publisher_authority.with_owner(view, row, Account.format_org(organization), now)
     full = list_full_owners(view, row.package)
     active = [each for each in full if not account_problem(view, row.package, each, now)]
     if not active:
         step = f"hexhub package add-owner {row.repository}/{row.package} USERNAME"
         raise Invalid({"owner": f"the package has no active full owner: first run `{step}`"})
-    is_own = origin.creator in active
-    owner = origin.creator if is_own else active[0]
-    return publisher_authority.with_owner(view, row, owner, now, is_selected=not is_own)
+    if origin.creator in active:
+        return publisher_authority.with_owner(view, row, origin.creator, now)
+    return publisher_authority.with_owner(view, row, active[0], now, selected_by_hub=True)
 
 
 def revoke_fetch(
@@ -90,15 +89,16 @@ def revoke_fetch(
         tx.mark_revocation()
         tx.put(row)
         publishers.audit_change(tx, origin, "publisher.revoke", row, now, organization=organization)
-    publisher_notices.report_remaining(tx, row, now, organization)
+    publisher_notices.report_remaining(tx, row, now, fetched=organization)
     return row
 
 
 def list_grants(view: View, organization: str) -> list[Publisher]:
     """Return the publishers of other accounts that have a grant for a repository. Use a thread."""
+    own = Account.format_org(organization)
     return [
         row
         for row in view.scan(Publisher)
         if row.grantors.get(organization, NO_GRANTOR) != NO_GRANTOR
-        and (row.acts_for != f"org:{organization}" or row.grantors[organization] != row.acts_for)
+        and not (row.acts_for == own and row.grantors[organization] == own)
     ]

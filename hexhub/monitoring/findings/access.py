@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from hexhub.formats.text.accounts import Account
 from hexhub.formats.text.shell import format_command
 from hexhub.monitoring.findings.finding import Finding
 
@@ -23,9 +24,9 @@ def check_organization_keys(rows: list[dict[str, Any]]) -> Iterator[Finding]:
 def check_exposed_keys(rows: list[dict[str, str]]) -> Iterator[Finding]:
     """Report active keys that every reader of a release can use."""
     for row in rows:
-        kind, _, owner = row["owner"].partition(":")
-        message = f"the release {row['release']} contains the active key {row['name']} of {owner}"
-        fix = f"{format_command('hexhub key revoke', row['name'])} --{kind} {owner}"
+        owner, name = Account(row["owner"]), row["name"]
+        message = f"the release {row['release']} contains the active key {name} of {owner.name}"
+        fix = f"{format_command('hexhub key revoke', name)} --{owner.kind} {owner.name}"
         yield Finding("keys", "bad", message, fix, "exposed_keys", cause="exposed_key")
 
 
@@ -34,7 +35,8 @@ def check_grants(rows: list[dict[str, Any]]) -> Iterator[Finding]:
     for grant in rows:
         owner = f" of {grant['organization']}" if grant["organization"] else ""
         problem = f'{grant["kind"]} "{grant["name"]}"{owner} {grant["reason"]}'
-        is_known = grant["created_by"].partition(":")[0] in ("user", "operator")
+        creator = grant["created_by"]
+        is_known = creator == Account.OPERATOR or Account(creator).user
         fix = f"replace or remove it: {grant['command']}"
         if restart := grant["restart_command"]:
             fix = f"remove it with `{grant['command']}`, or restart it with: {restart}"

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import organization_keys
-from hexhub.schema import AuditRecord, Key
+from hexhub.schema import Account, AuditRecord, Key
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -24,7 +24,7 @@ async def backfill_history(store: Store, now: Callable[[], datetime]) -> list[Ke
     """
     older = []
     async for some in table_scans.rows(store, Key, pause_s=0):
-        older += [key for key in some if key.owner.startswith("org:") and key.made_by is None]
+        older += [key for key in some if Account(key.owner).org and key.made_by is None]
     older = [key for key in older if not key.revoked(now())]
     if not older:
         return []

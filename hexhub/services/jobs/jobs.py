@@ -22,7 +22,7 @@ from hexhub.clock import Clock
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import jobs
 from hexhub.errors import HubError, StateConflict, TooLarge
-from hexhub.schema import CredentialReference, Job, Key, Revocations, Session, Token, User
+from hexhub.schema import Account, CredentialReference, Job, Key, Revocations, Session, Token, User
 from hexhub.services.jobs.operations import Operations, enclosing_job
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ Work: TypeAlias = Callable[[Progress], Awaitable[str]]
 def _access_keys(job: Job) -> tuple[str | None, ...]:
     """The primary keys of the rows in `ACCESS_TABLES` that a job depends on."""
     held = job.started_with or CredentialReference()
-    return job.by, job.by.removeprefix("user:"), held.key, held.token, held.session
+    return job.by, Account(job.by).user, held.key, held.token, held.session
 
 
 class Jobs:

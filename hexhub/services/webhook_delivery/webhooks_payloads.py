@@ -10,7 +10,7 @@ from hexhub.domain.core import events
 from hexhub.domain.webhooks import webhooks
 from hexhub.formats.network import webhooks_chat
 from hexhub.formats.text.control_characters import without_controls
-from hexhub.schema import PUBLIC, AuditRecord, Delivery, Hook
+from hexhub.schema import PUBLIC, Account, AuditRecord, Delivery, Hook
 
 GONE = frozenset(
     {"release.remove", "release.revert", "release.reject", "release.withdraw", "release.expire"}
@@ -30,7 +30,7 @@ def build_body(hook: Hook, delivery: Delivery, record: AuditRecord, url: str) ->
 
 def build_event(delivery: Delivery, record: AuditRecord, url: str, link: str) -> dict[str, object]:
     """Build the JSON event described in docs/webhooks.md."""
-    kind, _, name = record.by.partition(":")
+    actor = Account(record.by)
     return {
         "type": record.action,
         "version": VERSION,
@@ -38,7 +38,7 @@ def build_event(delivery: Delivery, record: AuditRecord, url: str, link: str) ->
         "timestamp": record.moment,
         "hub": url,
         "organization": record.organization,
-        "actor": {"type": kind, "name": name or None},
+        "actor": {"type": actor.kind, "name": actor.name or None},
         "subject": {"name": _subject(record), "html_url": link},
         "text": summarize(record),
         "data": record.params,
@@ -47,10 +47,9 @@ def build_event(delivery: Delivery, record: AuditRecord, url: str, link: str) ->
 
 def summarize(record: AuditRecord) -> str:
     """Describe an event in one line."""
-    _, _, name = record.by.partition(":")
-    who = {"operator": "The operator", "nobody": record.user or "An anonymous user"}.get(
-        record.by, name
-    )
+    anonymous = record.user or "An anonymous user"
+    unnamed = {Account.OPERATOR: "The operator", Account.ANONYMOUS: anonymous}
+    who = unnamed.get(record.by, Account(record.by).name)
     return without_controls(events.summarize(who, record.action, record.params))
 
 

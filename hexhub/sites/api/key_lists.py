@@ -15,6 +15,7 @@ from hexhub.http import auth, negotiation, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Route
 from hexhub.mirror.mirror import Mirror
+from hexhub.schema import Account
 from hexhub.sites import repo_mirror
 
 ANYONE = Access("anyone")
@@ -63,6 +64,6 @@ async def _owns_key(call: Call, name: str) -> bool:
     with suppress(HubError, ClusterError):
         if (user := (await auth.authenticate(call)).user) is not None:
             with call.hub.store.view() as view:
-                keys.find(view, f"user:{user.username}", name, call.now)
+                keys.find(view, Account.format_user(user.username), name, call.now)
             return True
     return False

@@ -17,6 +17,7 @@ from hexhub.formats.text.times import parse_utc
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.schema import Account
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api
 from hexhub.sites.shared.accounts import request_notices
@@ -35,10 +36,10 @@ def _owner(call: Call, view: View, role: str) -> str:
         name = call.path["organization"]
         permissions.require_access(view, call.actor, name, role)
         organizations.find(view, name)
-        return f"org:{name}"
+        return Account.format_org(name)
     if call.actor.user is None:
         raise NotFound
-    return f"user:{call.actor.user.username}"
+    return Account.format_user(call.actor.user.username)
 
 
 @routes.get("/keys", allow=access.KEY_READER)

@@ -14,7 +14,7 @@ from hexhub.formats.crypto import sealed
 from hexhub.http import otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
-from hexhub.schema import OauthClient, Session, User
+from hexhub.schema import Account, OauthClient, Session, User
 from hexhub.sites.api import access, oauth, render, users as users_api
 from hexhub.sites.api.pipeline import api
 
@@ -62,7 +62,7 @@ async def create_key(call: Call) -> StreamResponse:
     key = await hub.store.transact(
         keys.create,
         audit.OPERATOR,
-        f"user:{user.username}",
+        Account.format_user(user.username),
         call.parameter("name"),
         call.parameter("permissions"),
         None,
@@ -146,7 +146,7 @@ def _user(call: Call) -> User | None:
 
 def _session(call: Call, user: User, client_id: str) -> Session:
     return sessions.new_oauth_session(
-        f"user:{user.username}",
+        Account.format_user(user.username),
         secrets.token_hex(16),
         client_id,
         "test",

@@ -25,7 +25,7 @@ from hexhub.errors import NotFound, SsoRequired, Unauthenticated
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
-from hexhub.schema import PUBLIC, Membership, Session
+from hexhub.schema import PUBLIC, Account, Membership, Session
 from hexhub.sites.shared.urls.docs_urls import TOKEN_MARK, DocsTarget
 
 SessionLoader: TypeAlias = Callable[[Call], Awaitable[None]]
@@ -82,7 +82,7 @@ def derive_token(call: Call, place: DocsTarget, text: str, version: str) -> str:
 
 
 def _encode_token(call: Call, place: DocsTarget, session: Session, until: int) -> str:
-    username = session.owner.partition(":")[2]
+    username = Account(session.owner).name
     name = base64.urlsafe_b64encode(username.encode()).decode().rstrip("=")
     return f"{TOKEN_MARK}{until:x}.{name}.{_mac(call, place, session, until)}"
 
@@ -94,7 +94,7 @@ def token_actor(call: Call, place: DocsTarget, text: str) -> Actor:
         return NOBODY
     with call.hub.store.view() as view:
         try:
-            user = users.find(view, session.owner.partition(":")[2])
+            user = users.find(view, Account(session.owner).name)
             return NOBODY if user.disabled else principals.of_user(view, user, call.now)
         except (NotFound, SsoRequired):
             return NOBODY
@@ -108,7 +108,7 @@ def cache_terms(call: Call, place: DocsTarget, text: str) -> CacheTerms | None:
     session = _session(call, place, text)
     if session is None:
         return None
-    username = session.owner.partition(":")[2]
+    username = Account(session.owner).name
     expiry = int(text.removeprefix(TOKEN_MARK).partition(".")[0][:12], 16)
     with call.hub.store.view() as view:
         end = min(filter(None, (session.expires_at, sso_confirmation.deadline(view, username))))
@@ -139,7 +139,7 @@ def _session(call: Call, place: DocsTarget, text: str) -> Session | None:
     if expiry <= call.now.timestamp():
         return None
     with call.hub.store.view() as view:
-        known = sessions.live(view, f"user:{username}", call.now)
+        known = sessions.live(view, Account.format_user(username), call.now)
     given = mac.encode("utf-8", "replace")
     for session in known:
         if hmac.compare_digest(given, _mac(call, place, session, expiry).encode()):

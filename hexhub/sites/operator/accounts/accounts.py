@@ -32,7 +32,7 @@ from hexhub.formats.repository.download_events import key_identity
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.schema import Key, KeyUse, Organization, User
+from hexhub.schema import Account, Key, KeyUse, Organization, User
 from hexhub.services.accounts import missing_administrators
 from hexhub.sites.operator.framework.paging import list_page, table_page
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
@@ -196,9 +196,9 @@ async def _hash_password(call: Call, password: str | None) -> str | None:
 def _owner(view: View, user: str | None, org: str | None) -> str:
     """`user:NAME` or `org:NAME` from the fields `user` or `org`."""
     if org:
-        return f"org:{organizations.find(view, org).name}"
+        return Account.format_org(organizations.find(view, org).name)
     if user:
-        return f"user:{users.find(view, user).username}"
+        return Account.format_user(users.find(view, user).username)
     raise Invalid({"user": "specify the key's owner: a user or an organization"})
 
 
@@ -246,7 +246,7 @@ async def create_key(
     )
     await key_warnings.warn_of_missing_dependencies(hub, key)
     if user:
-        _warn_of_block(call, owner.partition(":")[2], "this key")
+        _warn_of_block(call, Account(owner).name, "this key")
     with hub.store.view() as view:
         return {"key": _key(view, key), "secret": secret, "warnings": []}
 
@@ -356,7 +356,7 @@ async def narrowed_keys(hub: Hub) -> object:
     found = await table_scans.read_in_thread(hub.store, organization_keys.narrowed_keys, hub.now())
     return [
         {
-            "organization": key.owner.partition(":")[2],
+            "organization": Account(key.owner).name,
             "name": key.name,
             "restore_command": organization_keys.grant_command(key),
         }

@@ -11,7 +11,7 @@ from hexhub.domain.core.typed_names import split_package, with_suggestions
 from hexhub.domain.rules import release_rules
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC
+from hexhub.schema import PUBLIC, Account
 
 PACKAGE_FIELDS = {
     "/repos/": "name",
@@ -42,7 +42,8 @@ async def _suggest(call: Call, route: str) -> list[str]:
         _, id = release_rules.split_id(text("id"), None)
         return await table_scans.read_in_thread(store, release_rules.suggest, id)
     if route.startswith("/keys/{name}"):
-        owner = f"org:{text('org')}" if text("org") else f"user:{text('user')}"
+        org = text("org")
+        owner = Account.format_org(org) if org else Account.format_user(text("user"))
         return await table_scans.read_in_thread(
             store, typed_keys.suggest, owner.lower(), text("name"), call.now
         )

@@ -22,7 +22,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration import group_advice
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Organization, Package, User
+from hexhub.schema import Account, Organization, Package, User
 from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import api_key_forms, form_errors, lockouts, pages
@@ -72,7 +72,9 @@ def _render_users(
         # Such a suspension has no effect without SSO.
         deleted = deleted_accounts.list_suspended(view) if call.hub.auth.sso.settings else []
         in_use = {
-            user.username: api_key_forms.usage_summary(view, f"user:{user.username}", call.now)
+            user.username: api_key_forms.usage_summary(
+                view, Account.format_user(user.username), call.now
+            )
             for user in part
         }
     return pipeline.page(

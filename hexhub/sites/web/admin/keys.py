@@ -12,7 +12,7 @@ from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Key, KeyUse, User
+from hexhub.schema import Account, Key, KeyUse, User
 from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.form_pipelines import form_text
@@ -37,14 +37,9 @@ class Row:
     use: KeyUse | None
 
     @property
-    def kind(self) -> str:
-        """The type of the key's owner: `user` or `org`."""
-        return self.key.owner.partition(":")[0]
-
-    @property
-    def owner(self) -> str:
-        """The name of the user or organization that owns the key."""
-        return self.key.owner.partition(":")[2]
+    def owner(self) -> Account:
+        """The user or organization that owns the key."""
+        return Account(self.key.owner)
 
     @property
     def scopes(self) -> list[str]:
@@ -68,12 +63,14 @@ async def list_keys(call: Call) -> StreamResponse:
             live = (key for key in keys_now if not key.revoked(now))
             rows = [Row(key, view.get(KeyUse, key.lookup)) for key in live]
         found += [
-            row for row in rows if owner in ("", row.owner) and _matches(row, wanted, show, now)
+            row
+            for row in rows
+            if owner in ("", row.owner.name) and _matches(row, wanted, show, now)
         ]
     found.sort(key=lambda row: (row.key.owner, row.key.name))
     part, pager = pipeline.paged(call, found)
     with store.view() as view:
-        owners = (view.get(User, row.owner) for row in part if row.kind == "user")
+        owners = (view.get(User, row.owner.name) for row in part if row.owner.user)
         suspended = {user.username for user in owners if user and user.disabled}
     return pipeline.page(
         "keys.html",
@@ -87,13 +84,13 @@ async def list_keys(call: Call) -> StreamResponse:
 
 
 def _matches(row: Row, wanted: str, show: str, now: datetime) -> bool:
-    if show in ("user", "org") and row.kind != show:
+    if show in ("user", "org") and row.owner.kind != show:
         return False
     if show == "unused" and max(row.key.created_at, _used_at(row)) > now - UNUSED:
         return False
     if show == "lasting" and row.key.revoke_at is not None:
         return False
-    words = (row.owner, row.key.name, *row.scopes)
+    words = (row.owner.name, row.key.name, *row.scopes)
     return any(wanted in word.lower() for word in words)
 
 

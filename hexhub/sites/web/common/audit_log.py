@@ -17,7 +17,7 @@ from hexhub.formats.packages.version import Requirement, Version
 from hexhub.formats.text.spreadsheet import csv_line
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
-from hexhub.schema import AuditRecord
+from hexhub.schema import Account, AuditRecord
 from hexhub.sites.web.common import audit_values, pages
 
 Scope = tuple[str, str] | None
@@ -92,7 +92,7 @@ class Filter:
 
     def may_miss(self, record: AuditRecord) -> bool:
         """Whether a search for a credential could omit a record that predates identities."""
-        if not (self.q and record.key) or record.credential or record.by == "operator":
+        if not (self.q and record.key) or record.credential or record.by == Account.OPERATOR:
             return False
         is_unnamed = record.key.startswith("oauth:") or self.q.startswith(("key:", "publisher:"))
         return is_unnamed and self._has_actor_and_action(record)

@@ -10,7 +10,7 @@ from hexhub.domain.auth.oauth_clients import CLI, LOCAL_MCP, SEEDED, SETUP
 from hexhub.domain.core import events, provenance
 from hexhub.formats.configuration import rule_names
 from hexhub.formats.text.times import describe_duration
-from hexhub.schema import PUBLIC, AuditRecord, Provenance
+from hexhub.schema import PUBLIC, Account, AuditRecord, Provenance
 from hexhub.sites.web.common.formatting import format_limit
 
 TARGET_FIELDS = (
@@ -32,9 +32,11 @@ LABELS = {
 
 def actor(record: AuditRecord) -> str:
     """The username, `org:NAME` or `operator`. A user of that name is `user:operator`."""
-    if record.by == "user:operator":
+    if record.by == Account.format_user(Account.OPERATOR):
         return record.by
-    return record.user if record.by == "nobody" and record.user else record.by.removeprefix("user:")
+    if record.by == Account.ANONYMOUS and record.user:
+        return record.user
+    return Account(record.by).label
 
 
 def _target_field(names: dict[str, str]) -> str:

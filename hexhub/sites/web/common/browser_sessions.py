@@ -22,7 +22,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Access
 from hexhub.hub import Hub
-from hexhub.schema import Session
+from hexhub.schema import Account, Session
 
 ANYONE = Access("anyone")
 FILES = frozenset({"/assets/{file}", "/favicon.ico"})
@@ -90,9 +90,9 @@ def _skips_session_lookup(call: Call) -> bool:
 
 def new_session(call: Call, username: str) -> tuple[Session, str]:
     """Return a new, unsaved session and its cookie secret."""
-    secret = call.hub.new_token()
+    owner, secret = Account.format_user(username), call.hub.new_token()
     row = sessions.new_browser_session(
-        f"user:{username}", call.hub.secret_hash(secret), call.ip, call.user_agent, call.now
+        owner, call.hub.secret_hash(secret), call.ip, call.user_agent, call.now
     )
     return row, secret
 

@@ -12,6 +12,7 @@ from hexhub.formats.configuration.rule_names import display_name
 from hexhub.formats.text.byte_counts import size as size
 from hexhub.formats.text.control_characters import for_source
 from hexhub.formats.text.plurals import pluralize
+from hexhub.schema import Account
 from hexhub.sites.shared.urls.url_quoting import quote_path, quote_segment
 
 STEPS = (
@@ -148,6 +149,7 @@ def avatar_color(name: str) -> int:
 
 
 FILTERS = {
+    "account": Account,
     "initials": initials,
     "tone": avatar_color,
     "ident": element_id,

@@ -15,7 +15,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Membership, Owner, Release
+from hexhub.schema import PUBLIC, Account, Membership, Owner, Release
 from hexhub.sites.shared.catalog import git_releases, visibility
 from hexhub.sites.web.common import api_key_forms, form_errors, forms, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
@@ -102,14 +102,14 @@ async def _create_key(call: Call, repository: str, owner: str | None) -> Generat
     key = await hub.store.transact(
         keys.create,
         call.origin,
-        f"org:{owner}" if owner else f"user:{require_session(call)[0].username}",
+        Account.format_org(owner) if owner else require_session(call)[1].owner,
         f"setup {call.now:%Y-%m-%d %H:%M:%S}",
         api_key_forms.confirmed(call, _permissions(call, preset, repository, owner)),
         call.now + (PUBLISH_KEY_LIFETIME if preset in key_presets.PUBLISHING else KEY_LIFETIME),
         hub.secret_hash(secret),
         call.now,
     )
-    return GeneratedKey(key.name, secret, preset, key.revoke_at, key.owner.startswith("user:"))
+    return GeneratedKey(key.name, secret, preset, key.revoke_at, not owner)
 
 
 def _administered(call: Call, repositories: list[str]) -> list[str]:

@@ -26,7 +26,7 @@ from hexhub.errors import Forbidden, Invalid, NotFound
 from hexhub.formats.configuration import group_advice, key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
+from hexhub.schema import Account, GroupRole, KeyUse, Membership, Organization, Policy
 from hexhub.services.search import Query
 from hexhub.sites.shared.catalog import availability
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
@@ -231,13 +231,13 @@ def _form(call: Call, found: Organization, known: list[Policy]) -> policy_form.F
 def _keys(view: View, organization: str, now: datetime) -> list[dict[str, Any]]:
     """List keys with their creators. Keys created by former members come first, for review."""
     rows: list[dict[str, Any]] = []
-    for key in keys.live(view, f"org:{organization}", now):
-        kind, _, maker = (key.made_by or "").partition(":")
+    for key in keys.live(view, Account.format_org(organization), now):
+        maker = Account(key.made_by or Account.UNKNOWN)
         rows.append(
             {
                 "key": key,
-                "maker": maker or kind,
-                "left": kind == "user" and view.get(Membership, organization, maker) is None,
+                "maker": maker.name or maker.kind,
+                "left": bool(maker.user) and view.get(Membership, organization, maker.name) is None,
                 "administers": any(each.domain == "organization" for each in key.permissions),
             }
         )
@@ -322,7 +322,7 @@ async def create_key(call: Call) -> StreamResponse:
         key = await hub.store.transact(
             keys.create,
             call.origin,
-            f"org:{found.name}",
+            Account.format_org(found.name),
             form_text(call, "key"),
             _key_permissions(call, found.name),
             call.now + timedelta(days=int(days)) if days else None,
@@ -353,7 +353,7 @@ async def revoke_key(call: Call) -> StreamResponse:
     """Revoke a key of the organization."""
     found = _require_admin(call)
     await call.hub.store.transact(
-        keys.revoke, call.origin, f"org:{found.name}", form_text(call, "key"), call.now
+        keys.revoke, call.origin, Account.format_org(found.name), form_text(call, "key"), call.now
     )
     return pages.redirect(f"/orgs/{found.name}?show=keys")
 
@@ -365,7 +365,7 @@ async def change_administration(call: Call) -> StreamResponse:
     """Grant or revoke a key's permission to administer the organization."""
     found = _require_admin(call)
     change = keys.grant if form_text(call, "may") else keys.withdraw
-    owner, name = f"org:{found.name}", form_text(call, "key")
+    owner, name = Account.format_org(found.name), form_text(call, "key")
     try:
         await call.hub.store.transact(change, call.origin, owner, name, ADMINISTRATION, call.now)
     except Invalid as error:

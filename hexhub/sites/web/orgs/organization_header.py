@@ -7,7 +7,7 @@ from typing import Any
 
 from hexhub.domain.accounts import effective_credentials, organizations
 from hexhub.http.call import Call
-from hexhub.schema import Organization, Policy, Quota, StagedRelease
+from hexhub.schema import Account, Organization, Policy, Quota, StagedRelease
 from hexhub.sites.shared.catalog.visible_lists import VisibleLists
 
 KEYS_COUNTED_MAX = 99
@@ -21,7 +21,7 @@ async def template_context(call: Call, found: Organization) -> dict[str, Any]:
         role = organizations.role_of(view, found.name, call.actor.name or "")
     packages, _, _ = await VisibleLists(call, [found.name]).totals()
     with hub.store.view() as view:
-        active = effective_credentials.active_keys(view, f"org:{found.name}", call.now)
+        active = effective_credentials.active_keys(view, Account.format_org(found.name), call.now)
         keys = len(list(islice(active, KEYS_COUNTED_MAX + 1))) if role == "admin" else 0
         return {
             "organization": found,

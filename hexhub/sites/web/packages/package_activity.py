@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from hexhub.domain.core import events
-from hexhub.schema import AuditRecord
+from hexhub.schema import Account, AuditRecord
 from hexhub.sites.web.common import audit_values
 
 
@@ -28,10 +28,11 @@ class Activity:
 
 def describe_record(record: AuditRecord, *, to_managers: bool) -> Activity:
     """Convert an audit record to an activity entry."""
-    kind, _, name = record.by.partition(":")
+    author = Account(record.by)
+    unnamed = "An operator" if record.by == Account.OPERATOR else "Unknown user"
     return Activity(
-        who=name or record.user or ("An operator" if kind == "operator" else "Unknown user"),
-        person=kind == "user" or bool(kind == "nobody" and record.user),
+        who=author.name or record.user or unnamed,
+        person=bool(author.user or (record.by == Account.ANONYMOUS and record.user)),
         what=events.summarize("", record.action, record.params),
         why=_why(record),
         key=(record.key or "") if to_managers else "",

@@ -12,7 +12,7 @@ from hexhub.domain.auth import device_codes, oauth_clients
 from hexhub.errors import Invalid, NotFound, TooManyRequests
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import DeviceCode
+from hexhub.schema import Account, DeviceCode
 from hexhub.services.limits.failed_attempts import DEVICE_OF_IP, DEVICE_OF_USER
 from hexhub.sites.web.common import forms, pages
 from hexhub.sites.web.common.form_pipelines import (
@@ -127,7 +127,7 @@ async def submit_consent(call: Call) -> StreamResponse:
         require_reauthentication(call)
     chosen = tuple(scope for scope in row.scopes if f"scope:{scope}" in call.body)
     session = sessions.new_oauth_session(
-        f"user:{user.username}",
+        Account.format_user(user.username),
         secrets.token_hex(16),
         row.client,
         row.name,

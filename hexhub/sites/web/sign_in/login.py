@@ -17,7 +17,7 @@ from hexhub.errors import NotFound, TooManyRequests
 from hexhub.http import auth, otp
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Link
+from hexhub.schema import Account, Link
 from hexhub.sites.shared.accounts import account_emails
 from hexhub.sites.web.common import browser_sessions, forms, interrupted_forms, pages, return_paths
 from hexhub.sites.web.common.form_pipelines import (
@@ -53,7 +53,7 @@ def _landing(call: Call, username: str) -> str:
             return HOME
         if users.is_last_administrator(view, user):
             return "/admin"
-        return HOME if keys.has_live(view, f"user:{username}", call.now) else "/setup"
+        return HOME if keys.has_live(view, Account.format_user(username), call.now) else "/setup"
 
 
 @routes.get("/login", allow=ANYONE)

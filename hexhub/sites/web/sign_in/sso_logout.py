@@ -18,7 +18,7 @@ from hexhub.errors import HubError, NotFound
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
-from hexhub.schema import Session, SpentToken
+from hexhub.schema import Account, Session, SpentToken
 from hexhub.services.oidc import openid
 from hexhub.services.oidc.openid import BadToken, Logout
 from hexhub.sites.web.common import pages
@@ -68,7 +68,7 @@ async def _affected_users(call: Call, issuer: str, logout: Logout) -> list[str]:
     found = []
     async for rows in table_scans.rows(call.hub.store, Session, pause_s=0):
         found += [row.owner for row in rows if row.provider_session == logout.session]
-    return [owner.partition(":")[2] for owner in dict.fromkeys(found)]
+    return [Account(owner).name for owner in dict.fromkeys(found)]
 
 
 def _revoke_sessions(

@@ -15,7 +15,7 @@ from hexhub.errors import Errors, Invalid
 from hexhub.formats.configuration import key_presets
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import KeyUse, Membership, Owner, Token
+from hexhub.schema import Account, KeyUse, Membership, Owner, Token
 from hexhub.sites.web.common import api_key_forms, form_errors, forms, pages
 from hexhub.sites.web.common.api_key_forms import LIFETIMES
 from hexhub.sites.web.common.form_pipelines import (
@@ -51,7 +51,7 @@ async def _page(
     call: Call, errors: Errors, *, status: int = 200, created: object = None
 ) -> StreamResponse:
     store, user = call.hub.store, require_session(call)[0]
-    owner = f"user:{user.username}"
+    owner = Account.format_user(user.username)
     live = await table_scans.read_in_thread(store, keys.live, owner, call.now)
     uses = await time_slices.read(store, live, lambda view, key: view.get(KeyUse, key.lookup))
     both, pager = paginate(call, list(zip(live, uses, strict=True)), "/dashboard/keys?")
@@ -110,7 +110,7 @@ async def create(call: Call) -> StreamResponse:
         key = await hub.store.transact(
             keys.create,
             call.origin,
-            f"user:{require_session(call)[0].username}",
+            require_session(call)[1].owner,
             form_text(call, "name"),
             api_key_forms.confirmed(call, _permissions(call)),
             call.now + timedelta(days=days) if days else None,
@@ -161,7 +161,7 @@ async def revoke(call: Call) -> StreamResponse:
     await call.hub.store.transact(
         keys.revoke,
         call.origin,
-        f"user:{require_session(call)[0].username}",
+        require_session(call)[1].owner,
         form_text(call, "name"),
         call.now,
     )
@@ -173,7 +173,7 @@ async def revoke(call: Call) -> StreamResponse:
 async def revoke_all(call: Call) -> StreamResponse:
     """Revoke every key."""
     await call.hub.store.transact(
-        keys.revoke_all, call.origin, f"user:{require_session(call)[0].username}", call.now
+        keys.revoke_all, call.origin, require_session(call)[1].owner, call.now
     )
     return pages.redirect("/dashboard/keys")
 
@@ -185,7 +185,7 @@ async def revoke_token(call: Call) -> StreamResponse:
     await call.hub.store.transact(
         tokens.revoke_of_key,
         call.origin,
-        f"user:{require_session(call)[0].username}",
+        require_session(call)[1].owner,
         call.path["token"],
         call.now,
     )

@@ -12,7 +12,7 @@ from hexhub.errors import Errors, Invalid, NotFound, TooManyRequests
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import OauthClient, SessionUse, User
+from hexhub.schema import Account, OauthClient, SessionUse, User
 from hexhub.sites.web.common import audit_log, browser_sessions, edit_forms, forms, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
@@ -126,7 +126,7 @@ async def show_sessions(call: Call) -> StreamResponse:
                 "client": _client_name(oauth_clients.get_client(view, row.client)),
                 "mine": row.id == session.id,
             }
-            for row in sessions.live(view, f"user:{user.username}", call.now)
+            for row in sessions.live(view, Account.format_user(user.username), call.now)
         ]
     return pages.page("user/dashboard_sessions.html", rows=rows)
 
@@ -139,9 +139,9 @@ def _client_name(client: OauthClient | None) -> str | None:
 @forms.Form("Revoke session", "Session revoked.", page="/dashboard/sessions")
 async def revoke_session(call: Call) -> StreamResponse:
     """Revoke a session and all of its tokens."""
-    user, own = require_session(call)
+    own = require_session(call)[1]
     await call.hub.store.transact(
-        sessions.revoke, call.origin, f"user:{user.username}", call.path["session"], call.now
+        sessions.revoke, call.origin, own.owner, call.path["session"], call.now
     )
     response = pages.redirect("/dashboard/sessions")
     if call.path["session"] == own.id:

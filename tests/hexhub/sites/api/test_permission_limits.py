@@ -82,7 +82,9 @@ async def test_only_a_reassignment_repairs_a_publisher_whose_creator_left(hub):
     def state():
         with hub.hub.store.view() as view:
             (row,) = view.scan(Publisher)
-            return row.id, publisher_authority.fetch_problem(view, row, "forest", None) is None
+            return row.id, publisher_authority.fetch_problem(
+                view, row, "forest", hub.hub.now()
+            ) is None
 
     assert (await apply(olaf, file)).status == 200
     await operate(hub, suspension.suspend, "olaf")
@@ -118,7 +120,7 @@ async def test_applying_again_does_not_restore_a_departed_users_own_publisher(hu
     with hub.hub.store.view() as view:
         (row,) = view.scan(Publisher)
         assert row.created_by == "user:olaf"
-        assert publisher_authority.fetch_problem(view, row, "acme", None)
+        assert publisher_authority.fetch_problem(view, row, "acme", hub.hub.now())
 
 
 async def test_a_write_member_revokes_only_keys_that_they_could_create(hub, mara):

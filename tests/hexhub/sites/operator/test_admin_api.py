@@ -169,7 +169,9 @@ async def test_publisher_added_with_an_admin_key_can_fetch(hub, root):
     assert (await root.post(f"{API}/publishers/acme/core", body)).status == 201
     with hub.hub.store.view() as view:
         assert (
-            publisher_authority.fetch_problem(view, next(view.scan(Publisher)), "acme", None)
+            publisher_authority.fetch_problem(
+                view, next(view.scan(Publisher)), "acme", hub.hub.now()
+            )
             is None
         )
 
