@@ -22,7 +22,7 @@ from hexhub.domain.core import audit, audit_params, change_notices, mail_queue, 
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import Key, KeyUse, Permission
+from hexhub.schema import Account, Key, KeyUse, Permission
 
 NAME_SIZE_MAX = 255
 """In bytes, because names are part of a size-limited index key."""
@@ -93,7 +93,7 @@ def _limit_expiry(
 ) -> datetime | None:
     """Keep an expiring personal key from renewing itself, directly or through a token."""
     source = origin.actor.key or origin.actor.exchanged_key
-    if origin.operator or source is None or source.owner != owner or owner.startswith("org:"):
+    if origin.operator or source is None or source.owner != owner or Account(owner).org:
         return requested
     if source.revoke_at is None or (requested is not None and requested <= source.revoke_at):
         return requested
@@ -216,21 +216,20 @@ def revoke_row(tx: Transaction, origin: Origin, key: Key, now: datetime) -> Key:
 
 def page_path(owner: str) -> str:
     """Return the path of the page that lists an owner's keys."""
-    kind, _, name = owner.partition(":")
-    return f"/orgs/{name}?show=keys" if kind == "org" else "/dashboard/keys"
+    organization = Account(owner).org
+    return f"/orgs/{organization}?show=keys" if organization else "/dashboard/keys"
 
 
 def notify_owner(
     tx: Transaction, owner: str, template: str, name: str, now: datetime, **values: str
 ) -> None:
     """Queue an email about a key. S3 backups omit one with a `link`, which could be secret."""
-    values |= {"name": name, "owner": owner.partition(":")[2]}
+    values |= {"name": name, "owner": Account(owner).name}
     mail_queue.queue_for_owner(tx, owner, template, values, now)
 
 
 def _audit(tx: Transaction, origin: Origin, action: str, key: Key, now: datetime) -> None:
-    kind, _, name = key.owner.partition(":")
-    organization = name if kind == "org" else None
+    organization = Account(key.owner).org
     audit.record(tx, origin, action, audit_params.key(key), now, organization=organization)
 
 
@@ -246,9 +245,8 @@ def _free_name(view: View, owner: str, name: str, now: datetime) -> str:
 def _record(
     tx: Transaction, origin: Origin, action: str, key: Key, about: Permission, now: datetime
 ) -> None:
-    kind, _, name = key.owner.partition(":")
     text = f"{about.domain}:{about.resource}" if about.resource else about.domain
-    organization = name if kind == "org" else None
+    organization = Account(key.owner).org
     params = audit_params.key(key) | {"permission": text}
     audit.record(tx, origin, action, params, now, organization=organization)
     if action == "key.grant":

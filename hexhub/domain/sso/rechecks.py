@@ -18,7 +18,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.suspension_state import PROVIDER
 from hexhub.domain.operations import copied_hubs
 from hexhub.domain.sso import blocks
-from hexhub.schema import Identity, RecheckFailure, User
+from hexhub.schema import Account, Identity, RecheckFailure, User
 
 NO_CLAIM = "the provider omitted the groups claim"
 RETRY_AFTER = timedelta(minutes=5)
@@ -128,7 +128,7 @@ def lapse(
     if row is None or row.lapsed_at is not None:
         return
     tx.put(replace(row, refresh_token=None, lapsed_at=now, failure=None))
-    for session in sessions.live(tx, f"user:{row.username}", now):
+    for session in sessions.live(tx, Account.format_user(row.username), now):
         if session.kind == sessions.BROWSER:
             sessions.terminate(tx, session)
     until = f"before {now + grace:%Y-%m-%d %H:%M} UTC" if grace else "now"
