@@ -302,7 +302,9 @@ def main() -> None:
         folder.mkdir(parents=True, exist_ok=True)
         if not (size := folder / "packages.json").exists():
             size.write_text(json.dumps(options.packages))
-        mock = generated_upstream.serving(folder / "upstream", json.loads(size.read_text()))
+        # The node verifies the key chain, and the baseline's client the RSA signature.
+        packages = json.loads(size.read_text())
+        mock = generated_upstream.serving(folder / "upstream", packages, has_rsa=True)
         run = Run(stack, folder / "data", stack.enter_context(mock))
         run_phases(run, options.only, options.idle_s)
     run.show()

@@ -68,7 +68,7 @@ def measure(stack: ExitStack, folder: Path, scratch: Path, packages: int, releas
     """Run every step, and verify a sample of the offline node's files."""
     figures = Figures()
     upstream = stack.enter_context(
-        generated_upstream.serving(folder / "upstream", packages, plain=True)
+        generated_upstream.serving(folder / "upstream", packages, plain=True, has_rsa=True)
     )
     settings = SETTINGS | upstream.settings
     source = stack.enter_context(nodes.node(folder / "data", **settings))
