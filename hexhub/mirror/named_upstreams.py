@@ -188,7 +188,7 @@ class NamedUpstreams:
         api = find_api(server, self._defaults.effective.urls) if server != url else None
         if api is None:
             return None
-        new = OrganizationKey(api, name, key, self._services.clock.monotonic)
+        new = OrganizationKey(api, name, key, self._services.clock)
         return self._organization_keys.setdefault((url, key), new)
 
     async def _is_known_elsewhere(self, upstream: str, name: str) -> bool:

@@ -35,6 +35,10 @@ class Registry:
         self.secret = None
         self.tokens = None
         """With a list of valid tokens, the registry refuses the bare secret, as hex.pm documents."""
+        self.exchange_replies = []
+        """The status, headers and body of the next exchanges."""
+        self.quotes_credential = False
+        """Whether the responses for `statuses` repeat the Authorization header in a message."""
         self.limit = None
         """The API requests that are allowed before each 429. A window lasts one second."""
         self.limited = 0
@@ -124,7 +128,8 @@ class Registry:
         if self.chain and (key_list := self.chain.key_list(path)):
             return 200, {}, key_list
         if path in self.statuses or path not in self.files:
-            return self.statuses.get(path, 404), {}, b""
+            quote = {"X-Hex-Message": f"refused {authorization}"} if self.quotes_credential else {}
+            return self.statuses.get(path, 404), quote, b""
         if path.endswith("/owners"):  # like a proxy that ignores Accept-Encoding
             return 200, {"Content-Encoding": "gzip"}, gzip.compress(self.files[path])
         if self.chain and purpose_of(path.removeprefix(self.prefix)):
@@ -135,6 +140,8 @@ class Registry:
     def exchange(self, path, form):
         with self._lock:
             self.requests[path] += 1
+        if self.exchange_replies:
+            return self.exchange_replies.pop(0)
         if path != "/api/oauth/token" or path in self.statuses or self.tokens is None:
             return self.statuses.get(path, 404), {}, b""
         expected = {"client_secret": self.secret, "scope": f"repository:{self.name}"}

@@ -46,7 +46,12 @@ from hexhub.formats.repository import envelope, registry
 from hexhub.formats.repository.key_chain import ChainError, Check, VerifiedFile
 from hexhub.formats.repository.registry_values import RegistryPackage, Versions
 from hexhub.mirror.client import refusal_messages, response_info
-from hexhub.mirror.client.organization_key import HEXPM_API, HEXPM_REPOSITORY, OrganizationKey
+from hexhub.mirror.client.organization_key import (
+    HEXPM_API,
+    HEXPM_REPOSITORY,
+    ExchangeFailed,
+    OrganizationKey,
+)
 from hexhub.mirror.client.response_info import ResponseInfo
 from hexhub.mirror.signatures import verification
 from hexhub.mirror.signatures.root_keys import ConfiguredKeys
@@ -166,7 +171,9 @@ class SourceClient:
         self._logins = {} if place.key else _netrc_logins()
         api = HEXPM_API if place.registry_url == HEXPM_REPOSITORY else place.api_url
         self._organization_key = (
-            OrganizationKey(api, place.organization, place.key, time.monotonic)
+            OrganizationKey(
+                api, place.organization, place.key, SYSTEM_CLOCK, may_lack_exchange=api != HEXPM_API
+            )
             if place.organization and place.key
             else None
         )
@@ -437,6 +444,8 @@ class SourceClient:
                         return status, b""
                     reason = f"HTTP {status} for {urlsplit(url).path}"
                     limited, delay_s = status == 429, requested_delay_s(status, response.headers)
+            except ExchangeFailed as error:
+                reason, limited, delay_s = str(error), error.is_rate_limited, error.after_s
             except aiohttp.ClientConnectorCertificateError as error:
                 problem = getattr(error.certificate_error, "verify_message", error)
                 advice = "for a private certificate authority, specify its CA file"

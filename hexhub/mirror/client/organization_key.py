@@ -8,22 +8,23 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Mapping
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from typing import Annotated, Any
 
 import msgspec
 from aiohttp import ClientError, ClientResponse
 from yarl import URL
 
+from hexhub.clock import Clock
 from hexhub.formats.decoding import DECODE_ERRORS
 from hexhub.runtime.outbound import http_client
 
 HEXPM_REPOSITORY, HEXPM_API = "https://repo.hex.pm", "https://hex.pm/api"
 EXCHANGE_INTERVAL_S = 60.0
 """The least time between two exchanges, so that a revoked key causes no flood of them."""
-FAILURE_PAUSE_S = 5.0
-"""The requests that waited for a failed exchange share its error."""
+FAILURE_PAUSE_S, FAILURE_PAUSE_MAX_S = 5.0, 300.0
+"""Requests share the error of a failed exchange for this time, or for the API's `Retry-After`."""
 RENEW_BEFORE_S = 60.0
 TIMEOUT_S = 10.0
 REPLY_SIZE_MAX = 64 << 10
@@ -33,6 +34,14 @@ _JSON = {"Accept": "application/json"}
 class _Token(msgspec.Struct):
     access_token: Annotated[str, msgspec.Meta(pattern=r"\A[!-~]+\Z")]
     expires_in: float = 1800.0
+
+
+class ExchangeFailed(ClientError):
+    """The key may be valid. The next exchange is possible in `after_s`."""
+
+    def __init__(self, text: str, after_s: int, *, is_rate_limited: bool) -> None:
+        super().__init__(text)
+        self.after_s, self.is_rate_limited = after_s, is_rate_limited
 
 
 def find_api(server: str, public_urls: Mapping[Any, str]) -> str | None:
@@ -45,15 +54,25 @@ def find_api(server: str, public_urls: Mapping[Any, str]) -> str | None:
 
 
 class OrganizationKey:
-    """A key for one organization, and its current token."""
+    """A key for one organization, and its current token.
+
+    `may_lack_exchange`: the server is not known to be hex.pm, and can refuse the POST in any way.
+    """
 
     def __init__(
-        self, api_url: str, organization: str, key: str, monotonic: Callable[[], float]
+        self,
+        api_url: str,
+        organization: str,
+        key: str,
+        clock: Clock,
+        *,
+        may_lack_exchange: bool = False,
     ) -> None:
         self._api_url, self._organization, self._key = api_url, organization, key
-        self._monotonic = monotonic
+        self._clock, self._monotonic = clock, clock.monotonic
+        self._may_lack_exchange = may_lack_exchange
         self._token, self._valid_until, self._exchanged_at = "", -math.inf, -math.inf
-        self._failure, self._failed_at = "", -math.inf
+        self._failure, self._paused_until = "", -math.inf
         self._exchanging = asyncio.Lock()
 
     def _authorization(self) -> str:
@@ -92,34 +111,44 @@ class OrganizationKey:
             return self._authorization() != refused
 
     async def _exchange(self, client: http_client.Client) -> _Token | None:
-        """Return None if the API refuses the key. Any other failure raises ClientError."""
-        if self._monotonic() - self._failed_at >= FAILURE_PAUSE_S:
+        """Return None if the API refuses the key. Any other failure raises ExchangeFailed."""
+        if self._monotonic() >= self._paused_until:
+            pause_s = None
             try:
-                return await self._request_token(client)
-            except (ClientError, OSError, http_client.TooLarge, *DECODE_ERRORS) as error:
-                self._failure, self._failed_at = str(error) or "timeout", self._monotonic()
-        origin = URL(self._api_url).origin()
-        raise ClientError(f"cannot exchange the key at {origin} ({self._failure})")
+                async with asyncio.timeout(TIMEOUT_S), self._post_key(client) as reply:
+                    pause_s = http_client.retry_after_s(reply, self._clock.now())
+                    return await self._read_token(reply)
+            except (ClientError, OSError) as error:
+                self._failure = str(error) or "timeout"
+            self._paused_until = self._monotonic() + min(
+                pause_s or FAILURE_PAUSE_S, FAILURE_PAUSE_MAX_S
+            )
+        raise ExchangeFailed(
+            f"cannot exchange the key at {URL(self._api_url).origin()} ({self._failure})",
+            math.ceil(self._paused_until - self._monotonic()),
+            is_rate_limited=self._failure == "status 429",
+        )
 
-    async def _request_token(self, client: http_client.Client) -> _Token | None:
+    def _post_key(self, client: http_client.Client) -> AbstractAsyncContextManager[ClientResponse]:
         form = {
             "grant_type": "client_credentials",
             "client_secret": self._key,
             "scope": f"repository:{self._organization}",
             "name": "HexHub",
         }
-        url = f"{self._api_url}/oauth/token"
-        async with (
-            asyncio.timeout(TIMEOUT_S),
-            client.open("POST", url, headers=_JSON, data=form) as reply,
-        ):
-            status, body = reply.status, await http_client.read(reply, REPLY_SIZE_MAX)
+        return client.open("POST", f"{self._api_url}/oauth/token", headers=_JSON, data=form)
+
+    async def _read_token(self, reply: ClientResponse) -> _Token | None:
+        status = reply.status
         if status == 200:
-            return msgspec.json.decode(body, type=_Token)
-        # A server without the exchange returns 404. A proxy's 403 says nothing about the key.
-        if status in (400, 401, 404):
+            with suppress(http_client.TooLarge, *DECODE_ERRORS):
+                body = await http_client.read(reply, REPLY_SIZE_MAX)
+                return msgspec.json.decode(body, type=_Token)
+        # In front of hex.pm, a proxy's 403 or page says nothing about the key.
+        is_transient = status in (408, 429) or (status >= 500 and status != 501)
+        if status in (400, 401, 404) or (self._may_lack_exchange and not is_transient):
             return None
-        raise ClientError(f"status {status}")
+        raise ClientError("the response has no token" if status == 200 else f"status {status}")
 
     async def find_owner_type(self, client: http_client.Client) -> str | None:
         """Return `user` or `organization`, or None if the API does not report the key's owner."""

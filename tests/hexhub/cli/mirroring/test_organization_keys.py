@@ -99,13 +99,52 @@ async def test_a_key_that_may_be_personal_is_reported(world, kind, text):
     assert (note.level, text in note.message, result.level) == ("note", True, "ok")
 
 
-async def test_an_import_reuses_its_token_and_sends_the_key_to_the_api(world):
+@pytest.mark.parametrize(("requested_s", "pause_s"), [(120, 120), (86_400, 300)])
+async def test_no_exchange_is_sent_before_retry_after(world, requested_s, pause_s):
+    world.vendor.exchange_replies = [(429, {"Retry-After": requested_s}, b"")]
+    for ahead_s in (0, pause_s - 60):
+        world.hub.clock.ahead = timedelta(seconds=ahead_s)
+        assert "(status 429)" in (await add(world)).err
+    assert world.vendor.requests[EXCHANGE] == 1
+    world.hub.clock.ahead = timedelta(seconds=pause_s)
+    assert (await add(world)).code == 0
+
+
+async def run_import(world, key=LICENSE):
     await world.hub.organization("globex", world.mara)
-    done = await world.node(
-        *("import", "hub", world.url, "--fingerprint", FINGERPRINT, *world.key_file(LICENSE)),
+    return await world.node(
+        *("import", "hub", world.url, "--fingerprint", FINGERPRINT, *world.key_file(key)),
         *("--organization", "globex", "--repository", "globex", "--user", "mara"),
         XDG_CACHE_HOME=str(world.folder),
     )
+
+
+@pytest.mark.parametrize("status", [403, 405, 501, 302, 200])
+async def test_an_import_reports_a_wrong_key_if_the_server_has_no_exchange(world, status):
+    world.vendor.exchange_replies = [(status, {}, b"<!doctype html><p>Sign in")]
+    done = await run_import(world, "wrong")
+    assert (done.code != 0, "HTTP 401" in done.err, "exchange" in done.err) == (True, True, False)
+    assert world.vendor.requests[EXCHANGE] == 1
+
+
+async def test_an_import_waits_for_a_rate_limited_exchange(world):
+    world.vendor.exchange_replies = [(429, {"Retry-After": 1}, b"")]
+    done = await run_import(world)
+    assert done.code == 0, done
+    assert f"rate limited by {world.url.removeprefix('http://')}; retrying in 1 s" in done.err
+    assert world.vendor.requests[EXCHANGE] == 2
+
+
+@pytest.mark.parametrize("command", [add, run_import])
+async def test_a_token_that_a_refusal_quotes_is_redacted(world, command):
+    world.vendor.statuses["/repos/globex/names"], world.vendor.quotes_credential = 403, True
+    failed = await command(world)
+    (token,) = world.vendor.tokens
+    assert ("refused Bearer [redacted]" in failed.err, token in failed.err) == (True, False), failed
+
+
+async def test_an_import_reuses_its_token_and_sends_the_key_to_the_api(world):
+    done = await run_import(world)
     assert done.code == 0, done
     assert (await world.mara.get("/repos/globex/tarballs/lib7-1.0.0.tar")).body == package("lib7")
     assert world.vendor.requests[EXCHANGE] == 1
