@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
@@ -35,11 +36,12 @@ LICENSES_MAX = 10
 
 @dataclass(frozen=True, slots=True)
 class CachedMetadata:
-    """A package's description, the stems in it, and its licenses."""
+    """A package's description, the stems in it, its licenses, and its declared source."""
 
     description: str = ""
     words: tuple[str, ...] = ()
     licenses: tuple[str, ...] = ()
+    source: DeclaredSource | None = None
 
 
 _known: WeakKeyDictionary[Store, FIFOCache[bytes, CachedMetadata]] = WeakKeyDictionary()
@@ -50,24 +52,20 @@ async def load(
 ) -> dict[str, CachedMetadata]:
     """Return the metadata that was read in time, by name. The next call continues the work."""
     known = _known.setdefault(hub.store, FIFOCache(CACHE_SIZE))
-
-    async def read(package: CachedPackage) -> None:
-        if package.checksum not in known:  # a concurrent search may have read it
-            with suppress(HubError, OSError):
-                known[package.checksum] = _summarize(await _read(hub, package))
-
     if missing := [each for each in packages if each.checksum not in known]:
         with suppress(TimeoutError), bulk_reads():
             async with asyncio.timeout(wait_s):
-                await for_each(missing, read)
+                await for_each(missing, partial(load_one, hub))
     return {each.name: found for each in packages if (found := known.get(each.checksum))}
 
 
-async def read_source(hub: Hub, file: CachedFile) -> DeclaredSource | None:
-    """Return the source that a cached tarball declares, if it can be read."""
-    with suppress(HubError, OSError):
-        return declared_sources.parse(await _read(hub, file))
-    return None
+async def load_one(hub: Hub, file: CachedPackage | CachedFile) -> CachedMetadata:
+    """Return a cached tarball's metadata. It is empty, and not cached, if storage fails."""
+    known = _known.setdefault(hub.store, FIFOCache(CACHE_SIZE))
+    if file.checksum not in known:
+        with suppress(HubError, OSError):
+            known[file.checksum] = _summarize(await _read(hub, file))
+    return known.get(file.checksum, CachedMetadata())
 
 
 async def _read(hub: Hub, file: CachedPackage | CachedFile) -> dict[str, object]:
@@ -86,4 +84,4 @@ def _summarize(metadata: dict[str, object]) -> CachedMetadata:
     text = description[:TEXT_LENGTH_MAX] if isinstance(description, str) else ""
     listed = licenses[:LICENSES_MAX] if isinstance(licenses, list) else [licenses]
     names = tuple(each[:TEXT_LENGTH_MAX] for each in listed if isinstance(each, str))
-    return CachedMetadata(text, tuple(stems(text)), names)
+    return CachedMetadata(text, tuple(stems(text)), names, declared_sources.parse(metadata))

@@ -22,9 +22,8 @@ from hexhub.sites.shared.urls import package_links, package_paths
 from hexhub.storage.unpacked import Pack
 
 DOCS_WAIT_S = 1.0
-# The sanitizer does not escape quotes in text, so a code sample can contain `href="`.
 _LINK = re.compile(
-    r'(?P<tag><a(?: (?:title|id|lang)="[^"]*+"){0,3}) href="(?P<url>/[^"?#]*+)'
+    rf'(?P<tag>{package_links.SANITIZED_TAG}) href="(?P<url>/[^"?#]*+)'
     r'(?:\?outside=(?P<outside>[^"#]*+))?(?P<fragment>#[^"]*+)?"'
 )
 
@@ -35,7 +34,7 @@ async def find_source(call: Call, release: Release, *, is_hosted: bool) -> Decla
         return release.meta.source if release.meta else None
     mirror = call.hub.mirror
     file = mirror.cached.tarball(release.package, release.version) if mirror else None
-    return await cached_metadata.read_source(call.hub, file) if file else None
+    return (await cached_metadata.load_one(call.hub, file)).source if file else None
 
 
 async def resolve(call: Call, release: Release, pack: Pack, html: str, *, is_hosted: bool) -> str:
@@ -78,14 +77,18 @@ async def resolve(call: Call, release: Release, pack: Pack, html: str, *, is_hos
 async def _guide_test(
     call: Call, release: Release, source: DeclaredSource | None, *, is_hosted: bool
 ) -> Callable[[str], object]:
-    """A page does not wait for documentation. Until that is available, it may have any guide."""
+    """Return a test of whether a path has a guide. A page does not wait for documentation.
+
+    Unavailable documentation may have any guide. Uncached upstream documentation has none if the
+    release declares a source, because a link to the source cannot lead to the hub's 404.
+    """
     mirror = call.hub.mirror
     if (
         not is_hosted
         and mirror
         and release.version not in mirror.cached.docs_versions(release.package)
     ):
-        return lambda path: release.has_docs and source is None  # a source cannot lead to a 404
+        return lambda path: release.has_docs and source is None
     try:
         docs = await docs_fallback.open_docs(
             call, release, is_hosted=is_hosted, max_wait_s=DOCS_WAIT_S

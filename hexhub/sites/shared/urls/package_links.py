@@ -41,8 +41,9 @@ LOOKUP_BATCH = 50
 _URL = rf"""(?P<url>{hexpm_urls.PATTERN})(?:(?<==)|(?=["'?#)>\s]))""".encode()
 HTML = re.compile(rb"""(?P<prefix>href=["']|data-engine-url=["'])""" + _URL)
 MARKDOWN = re.compile(rb"(?P<prefix>\]\(|\]: |<)" + _URL)
-# The sanitizer does not escape quotes in text, so a code sample can contain `href="`.
-_SANITIZED = re.compile(rb'(?P<prefix><a (?:(?:title|id)="[^"]*+" ){0,2}href=")' + _URL)
+SANITIZED_TAG = r'<a(?: (?:title|id|lang)="[^"]*+"){0,3}'
+"""A link up to its `href`. The sanitizer leaves quotes in text, so code can contain `href="`."""
+_SANITIZED = re.compile(f'(?P<prefix>{SANITIZED_TAG} href=")'.encode() + _URL)
 
 
 class LinkResolver:

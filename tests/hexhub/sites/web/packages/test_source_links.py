@@ -3,10 +3,12 @@
 import gzip
 import html
 import re
+from unittest.mock import patch
 
 import pytest
 
 from hexhub.domain.catalog import declared_sources
+from hexhub.formats.packages import tarball
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import crafted, metadata, plain_tar
 from tests.support.packages import docs_archive
@@ -85,6 +87,31 @@ async def test_a_mirrored_package_links_to_the_source_in_its_tarball(pair):
     assert (await pair.hub.nobody.get("/tarballs/ledger-1.0.0.tar")).status == 200
     assert (await links(Browser(pair.hub)))["other"] == f"{BLOB}/libs/ledger/CONTRIBUTING.md#a"
     assert (await Browser(pair.hub).get(f"{FILES}/other.md")).status == 404  # no open redirect
+
+
+@pytest.mark.extended
+async def test_the_pages_of_a_mirrored_package_parse_its_source_once(pair):
+    await pair.author.publish(ledger(**SOURCE))
+    assert (await pair.hub.nobody.get("/tarballs/ledger-1.0.0.tar")).status == 200
+    await links(Browser(pair.hub))
+    with patch.object(tarball, "read_head_metadata", wraps=tarball.read_head_metadata) as read:
+        for query in ("", "?show=changelog"):
+            assert (await links(Browser(pair.hub), query))["root"] == f"{BLOB}/Makefile"
+    assert read.call_count == 0
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("attributes", ["", 'lang="de" ', 'title="a" id="b" lang="de" '])
+async def test_file_and_package_links_are_resolved_after_any_attribute(hub, mara, attributes):
+    text = f'<a {attributes}href="Makefile">a</a> <a {attributes}href="https://hex.pm/packages/ledger">b</a>'
+    contents = gzip.compress(plain_tar({"README.md": text.encode()}))
+    await mara.publish(
+        crafted(metadata("ledger", files=["README.md"], **SOURCE), contents=contents)
+    )
+    page = (await Browser(hub).get("/packages/ledger")).text
+    article = page.partition("<article")[2].partition("</article")[0]
+    expected = [f"{BLOB}/libs/ledger/Makefile", f"{hub.hub.url}/packages/ledger"]
+    assert re.findall(r'href="([^"]*)"', article) == expected
 
 
 @pytest.mark.parametrize(
