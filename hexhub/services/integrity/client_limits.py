@@ -22,8 +22,9 @@ from hexhub.storage import Storage
 from hexhub.storage.caches.replica_cache import bulk_reads
 
 FIRST_RUN_S = 10.0
-EVERY_S = 3600.0
-"""A restored release, or a row that a member of the previous release wrote, has no result."""
+EVERY_S = 86_400.0
+"""A restored release, or a row that a member of the previous release wrote, has no result.
+Both are rare, and the result is only a note, so the table is not scanned more often."""
 BATCH_ROWS = 50
 PAUSE_S = 0.02
 """After each tarball, so that clients keep most of the node's time."""
@@ -56,10 +57,12 @@ async def _check(storage: Storage, release: Release) -> str | None:
 
 
 def _find_problem(data: bytes, checksum: bytes) -> str | None:
+    """Return None for a damaged copy, which says nothing about the release."""
     try:
-        return tarball.read(data).unpack_problem if sha256(data) == checksum else None
+        read = tarball.read(data)
     except Malformed as error:  # an earlier release validated less
-        return str(error)
+        return str(error) if sha256(data) == checksum else None
+    return read.unpack_problem if read.outer_checksum == checksum else None
 
 
 def _record(tx: Transaction, results: Sequence[tuple[Release, str | None]]) -> None:

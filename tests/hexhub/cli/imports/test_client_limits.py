@@ -2,11 +2,13 @@
 
 import asyncio
 import json
+from unittest.mock import patch
 
 import msgspec
 import pytest
 
 from hexhub.cli.framework.node import Options
+from hexhub.formats.crypto.checksum import sha256
 from hexhub.formats.git import git_objects
 from hexhub.formats.packages import tarball
 from hexhub.sandbox.secret_scan.process import scan
@@ -120,13 +122,14 @@ async def test_an_imported_release_is_reported_until_it_is_retired_and_can_be_re
     assert await notes(node) == ""
 
 
+def forget(tx):
+    for row in list(tx.scan(Release)):
+        tx.put(msgspec.structs.replace(row, unpack_problem=None))
+
+
 async def test_releases_of_an_earlier_hub_are_read_once(node, tmp_path, monkeypatch):
     await import_releases(node, tmp_path, with_entries(DEEP), package("plain"))
     hub, reads, read = node.hub.hub, [], tarball.read
-
-    def forget(tx):
-        for row in list(tx.scan(Release)):
-            tx.put(msgspec.structs.replace(row, unpack_problem=None))
 
     await hub.store.transact(forget)
     assert "not yet checked against the limits of newer Hex clients: 2" in await notes(node)
@@ -140,6 +143,25 @@ async def test_releases_of_an_earlier_hub_are_read_once(node, tmp_path, monkeypa
             False,
         )
     assert len(reads) == 2
+
+
+async def test_the_releases_are_scanned_after_the_start_and_then_daily(node):
+    await node.mara.publish(package("plain"))
+    hub = node.hub.hub
+    async with hub.tasks.running([client_limits.task(hub.store, hub.storage)]):
+        for seconds, is_scanned in ((10, True), (7200, False), (86_400, True)):
+            await hub.store.transact(forget)
+            await node.hub.advance(seconds)
+            assert (await notes(node) == "") == is_scanned
+
+
+def test_a_tarball_is_hashed_once_and_a_damaged_copy_has_no_result():
+    body, find = with_entries(DEEP), client_limits._find_problem
+    with patch.object(client_limits, "sha256") as again:
+        assert "16 levels" in find(body, sha256(body))
+    again.assert_not_called()
+    assert [find(each, sha256(body)) for each in (package("plain"), body[:600])] == [None, None]
+    assert find(body[:600], sha256(body[:600]))
 
 
 async def test_an_import_uses_the_last_copy_of_a_file_and_scans_all(node, tmp_path):
