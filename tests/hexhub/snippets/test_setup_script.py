@@ -236,6 +236,19 @@ def test_an_unsafe_edit_is_left_to_the_user_and_fails_the_setup(machine, case):
     assert f"Add the lines above to {file}" in output.text
 
 
+def test_a_failed_edit_still_prints_the_git_command_for_the_other_projects(machine):
+    file, source = MANUAL["project that fails"]
+    write(machine, {f"a/{file}": project(), f"b/{file}": source, "c/rebar.config": ""})
+    machine.run(f"git init -q && {COMMIT}")
+
+    output = machine.try_run(EDIT)
+
+    assert (output.code, "Add the lines above to b/mix.exs" in output.text) == (1, True)
+    changed = machine.run("git status -s | cut -c4- | sort").split()
+    assert {"a/mix.exs", "c/rebar.config.script"} <= {*changed}
+    assert re.findall(r"git add (.*)", output.stdout) == [" ".join(changed)]
+
+
 def test_an_umbrellas_configuration_that_fails_is_left_to_the_user(machine):
     write(machine, UMBRELLA | {"config/config.exs": 'raise "no"\n'})
     assert "config/config.exs was not changed" in machine.run(EDIT)

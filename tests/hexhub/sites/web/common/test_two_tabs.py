@@ -12,7 +12,7 @@ from hexhub.domain.auth import keys
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.schema import Hook, Key, Membership, Organization, Release, ReservedName, Session
 from hexhub.sites.web.common import repeated_forms, targets
-from tests.hexhub import grants
+from tests.hexhub import grants, hubs
 from tests.hexhub.browser import FORM, Browser
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
@@ -67,6 +67,17 @@ async def test_another_site_cannot_sign_out(hub, browser, site):
         "POST", "/logout", data=b"account=x&csrf=x", headers=headers | {"Content-Type": FORM}
     )
     assert (response.status, len(rows(hub, Session))) == (403, 1)
+
+
+async def test_over_https_a_sign_out_without_its_origin_needs_the_token(tmp_path):
+    async with hubs.running(tmp_path, hexhub_url="https://hub.example.org") as hub:
+        await hub.user("mara", password=PASSWORD)
+        browser = Browser(hub)  # it sends no Sec-Fetch-Site
+        await browser.sign_in("mara", PASSWORD)
+        refused = await browser.post("/logout", {"account": "x", "csrf": "x"})
+        assert (refused.status, len(rows(hub, Session))) == (403, 1)
+        await browser.send("/dashboard", "/logout")
+        assert rows(hub, Session) == []
 
 
 async def test_a_sign_in_in_another_tab_loses_no_input(hub, browser):

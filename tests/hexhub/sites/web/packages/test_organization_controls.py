@@ -2,6 +2,8 @@
 
 import pytest
 
+from hexhub.schema import AuditRecord, Rule
+from hexhub.sites.web.common import targets
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import serving
 from tests.hexhub.packages import package
@@ -38,6 +40,17 @@ async def test_an_administrator_blocks_and_unblocks_a_release(hub, ada):
     await ada.send(TAB, f"{MANAGE}/unblock")
     assert (await ada.api.get(TARBALL)).status == 200
     assert "Block a release" not in (await ada.get("/packages/open?show=manage")).text
+
+
+async def test_a_block_from_an_older_tab_leaves_the_rule_unchanged(hub, ada):
+    older = await ada.get(TAB)
+    await ada.send(TAB, f"{MANAGE}/block", release="1.0.0", why="Leaks a token")
+    refused = await ada.submit(older, f"{MANAGE}/block", release="1.0.0", why="Slow")
+    shown = await ada.open(refused.location) if refused.status == 303 else refused
+    assert targets.CHANGED in shown.text
+    with hub.hub.store.view() as view:
+        assert [rule.reason for rule in view.scan(Rule)] == ["Leaks a token"]
+        assert [row.action for row in view.scan(AuditRecord)].count("rule.add") == 1
 
 
 async def test_a_rule_of_the_hub_has_no_button(hub, ada):
