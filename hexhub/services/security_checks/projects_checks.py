@@ -149,7 +149,6 @@ class ProjectChecks:
     def changed(self, change: Change) -> None:
         """Buffer the changed rows that can affect findings."""
         at = self._clock.monotonic()
-        # A snapshot names no rows, and a rule concerns every project.
         if change.keys is None:  # a snapshot names no rows, and a rule concerns every project
             self._claims = self._read_claims()
         keys: Iterable[RowKey] = [(Rule, ())] if change.keys is None else change.keys
@@ -353,6 +352,12 @@ def _affected_versions(
     locked: Callable[[str, str], Iterable[str]],
 ) -> Iterator[tuple[str, str, str]]:
     """Yield (repository, package, version) for a changed release, name, file or advisory."""
+
+    def of_forks(repository: str, name: str) -> Iterator[tuple[str, str, str]]:
+        """A fork's or a copy's release inherits advisories, also from another version."""
+        for row in view.find(Package, "name", name) if repository == PUBLIC else ():
+            yield from ((row.repository, name, each) for each in locked(row.repository, name))
+
     if record in OF_RELEASE:  # the removal of a whole package has no version
         yield from ((key[0], key[1], each) for each in ([key[2]] if key[2] else locked(*key[:2])))
     elif record in OF_NAME:  # a local name also decides whether the public one is served
@@ -364,8 +369,10 @@ def _affected_versions(
         name, _, rest = path.partition("/")[2].partition("-")
         versions = [rest.removesuffix(".tar")] if rest else locked(upstream, name)
         yield from ((upstream, name, version) for version in versions)
+        yield from of_forks(upstream, name)
     elif (advisory := view.get(Advisory, key[0])) is not None:
         for about in advisory.affected:
+            yield from of_forks(about.repository, about.package)
             for version in locked(about.repository, about.package):
                 if advisories.may_affect(advisory, about.repository, about.package, version):
                     yield about.repository, about.package, version

@@ -188,6 +188,23 @@ async def test_a_change_of_any_table_that_a_check_reads_causes_a_check(company):
     assert read - own - recipients <= projects_checks.CONCERN
 
 
+async def test_an_advisory_of_the_original_reaches_the_projects_of_a_fork(company):
+    hub, checks = company.hub.hub, company.checks
+    await company.node("package", "allow", "acme/web")
+    assert (await company.mara.publish(package("web", "1.0.1"), repository="acme")).status == 201
+    await company.mara.put(f"/api{PROJECTS}/a/lock", data=mix_lock({"acme/web": "1.0.1"}))
+    await settle(company.node)
+    hub.store.subscribe(checks.changed)
+    given = advisory()
+    given["affected"][0]["package"] = {"ecosystem": "Hex", "name": "web"}
+
+    await hub.store.transact(advisories.put, OPERATOR, [osv.read(given)], hub.now())
+    await checks.check_changed()
+
+    (listed,) = (await company.mara.get(f"/api{PROJECTS}")).value
+    assert listed["findings"]["high"] == 1
+
+
 async def test_a_change_during_an_upload_is_not_missed(company):
     hub, checks = company.hub.hub, company.checks
     hub.store.subscribe(checks.changed)
