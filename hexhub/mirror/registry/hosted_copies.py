@@ -1,7 +1,7 @@
 """Finds the hosted releases that are unmodified copies of upstream releases, or forks of them.
 
 The signed lists come first, so that a hosted name is sent only to an upstream that lists the same
-versions.
+versions, or for a fork an earlier one.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ from datetime import datetime, timedelta
 
 from hexhub.domain.rules import release_facts
 from hexhub.errors import HubError, NotFound, Unreachable
-from hexhub.formats.packages.version import without_suffix
 from hexhub.formats.repository import registry as wire
 from hexhub.formats.repository.resource_path import entry_path
 from hexhub.mirror.cache.cache_index import CacheIndex
@@ -69,22 +68,11 @@ class HostedCopies:
             return checksum == release.outer_checksum
         return await self.are_copies(name, {release.version: release.outer_checksum or b""})
 
-    async def find_original(self, name: str, version: str) -> wire.RegistryRelease:
-        """Return the release on which a fork is based. It has no checksum, so any content matches."""
-        listed = await self._cached_listing(name)
-        is_listed = listed is not None and version in listed.versions
-        return wire.RegistryRelease(version if is_listed else without_suffix(version), b"")
-
     async def is_newer(self, name: str, than: datetime) -> bool:
         """Whether the cached entry dates every upstream release after a time."""
         entry = await self._cached_entry(name)
         dates = [each.published_at for each in entry.releases] if entry else []
         return bool(dates) and all(each is not None and each > than for each in dates)
-
-    async def list_affected(self, name: str) -> frozenset[str]:
-        """Return the versions for which the cached lists show an advisory."""
-        listed = await self._cached_listing(name)
-        return listed.with_advisories if listed else frozenset()
 
     async def stale_since(self, name: str, release: wire.RegistryRelease) -> datetime | None:
         """The time of the lists, if they are outdated and the release may be a copy.
@@ -97,7 +85,7 @@ class HostedCopies:
         max_age = CHECKED_WITHIN if self._is_cache_only else 2 * LISTS_MAX_AGE
         if row is None or freshness.age(row) < max_age:
             return None
-        may_be_copy = await self._may_be_copy(name, release, await self._cached_listing(name))
+        may_be_copy = await self._may_be_copy(name, release, await self.cached_listing(name))
         return freshness.validated_at(row) if may_be_copy else None
 
     async def add_upstream_flags(
@@ -136,7 +124,7 @@ class HostedCopies:
     async def _listed(self, name: str, needs_lists: bool) -> ListedPackage | None:
         settings = self._upstream.settings
         if self._is_cache_only:
-            return await self._cached_listing(name)
+            return await self.cached_listing(name)
         try:
             async with asyncio.timeout(settings.wait_s):
                 await self._files.lists(LISTS_MAX_AGE)
@@ -145,9 +133,10 @@ class HostedCopies:
         except (HubError, TimeoutError):
             if needs_lists and not (self.is_offline or self._index.get("versions")):
                 raise Unreachable("the upstream's lists are unavailable") from None
-        return await self._cached_listing(name)
+        return await self.cached_listing(name)
 
-    async def _cached_listing(self, name: str) -> ListedPackage | None:
+    async def cached_listing(self, name: str) -> ListedPackage | None:
+        """Return a package's entries in the cached lists, if they have it."""
         with suppress(HubError):
             if (lists := await self._files.cached_lists()) is not None:
                 return lists.package(name)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hexhub.domain.catalog import advisories
 from hexhub.domain.projects import lock_findings
-from hexhub.formats.packages.version import without_suffix
-from hexhub.formats.repository.registry_values import Advisory, RegistryPackage
+from hexhub.formats.packages.version import sort_key, without_suffix
+from hexhub.formats.repository.registry_values import Advisory, RegistryPackage, RegistryRelease
 from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
@@ -22,6 +23,8 @@ class Original:
     """What the upstream and the stored advisories state about a fork's original."""
 
     findings: list[lock_findings.Finding]
+    versions: Sequence[str]
+    """The upstream's versions, newest first."""
     affected_versions: frozenset[str]
     """The upstream's versions with a signed advisory."""
     stale_since: datetime | None
@@ -34,36 +37,47 @@ async def load(
 
     An undecided package counts as a fork, unless the upstream's package is provably newer.
     """
-    release = await copies.find_original(name, version)
+    listed = await copies.cached_listing(name)
+    versions = sorted(listed.versions if listed else (), key=sort_key, reverse=True)
+    base, own = _find_base(version, versions)
+    release = RegistryRelease(base, b"")  # without an outer checksum, any content matches
     entry = await copies.add_upstream_flags(
         RegistryPackage(name, PUBLIC, (release,)), needs_lists=True
     )
     if undecided_since and await copies.is_newer(name, undecided_since):
         return None
     with store.view() as view:
-        stored = _list_stored(view, name, release.version)
+        stored = _list_stored(view, name, base, own)
     findings = [
-        replace(each, text=f"{each.text} (inherited from {PUBLIC}/{name} {release.version})")
+        replace(each, text=f"{each.text} (inherited from {PUBLIC}/{name} {base})")
         for each in lock_findings.of_advisories([*entry.advisories, *stored])
     ]
-    return Original(
-        findings, await copies.list_affected(name), await copies.stale_since(name, release)
-    )
+    affected = listed.with_advisories if listed else frozenset()
+    return Original(findings, versions, affected, await copies.stale_since(name, release))
+
+
+def _find_base(version: str, versions: Sequence[str]) -> tuple[str, str]:
+    """Return the upstream version that a fork's release is based on, and the one that it names.
+
+    They differ if the lists lack the named one, which may only mean that they are outdated.
+    """
+    own = version if version in versions else without_suffix(version)
+    return next((each for each in versions if sort_key(each) <= sort_key(own)), own), own
 
 
 def list_inheriting(view: View, fork: RegistryPackage, original: Original) -> set[str]:
     """Return a fork's versions that are no fix, because they inherit an advisory too."""
+    bases = {each.version: _find_base(each.version, original.versions) for each in fork.releases}
     return {
-        each.version
-        for each in fork.releases
-        if {each.version, without_suffix(each.version)} & original.affected_versions
-        or _list_stored(view, fork.name, without_suffix(each.version))
+        version
+        for version, (base, own) in bases.items()
+        if base in original.affected_versions or _list_stored(view, fork.name, base, own)
     }
 
 
-def _list_stored(view: View, name: str, version: str) -> list[Advisory]:
+def _list_stored(view: View, name: str, *versions: str) -> list[Advisory]:
     return [
         advisories.registry_entry(row)
         for row in advisories.of_package(view, PUBLIC, name)
-        if advisories.may_affect(row, PUBLIC, name, version)
+        if any(advisories.may_affect(row, PUBLIC, name, each) for each in versions)
     ]

@@ -60,14 +60,30 @@ async def test_the_matching_version_fails_until_it_is_accepted(world):
     assert (await check(world, "1.0.0"))["outcome"] == "passed"
 
 
-async def test_an_imported_advisory_is_inherited(world):
-    await fork(world, "1.2.0-acme.1", "1.3.0")
+async def test_a_version_that_the_upstream_lacks_inherits_from_the_one_before(world):
+    await fork(world, "0.9.0", "1.0.1", "1.1.1-acme.1", "1.1.2", "1.3.0")
+    for version, base in (("1.0.1", "1.0.0"), ("1.1.1-acme.1", "1.1.0"), ("1.1.2", "1.1.0")):
+        (finding,) = (await check(world, version))["findings"]
+        assert f"inherited from hexpm/jason {base}" in json.dumps(finding["reasons"])
+    suggested = json.dumps((await check(world, "1.0.1"))["findings"])
+    assert ("1.3.0" in suggested, "1.1.2" in suggested) == (True, False)
+    for version in ("0.9.0", "1.3.0"):
+        assert await gate(world.user, "acme/jason", version) == {"passed"}
+
+
+@pytest.mark.parametrize(
+    ("affected", "failing"), [("1.2.0", {"1.2.0-acme.1", "1.3.0"}), ("1.3.0", {"1.3.0"})]
+)
+async def test_an_imported_advisory_is_inherited(world, affected, failing):
+    versions = "0.9.0", "1.2.0-acme.1", "1.3.0"
+    await fork(world, *versions)
     (file := world.folder / "osv.json").write_text(
-        json.dumps(record("A-1", "jason", versions=["1.2.0"]))
+        json.dumps(record("A-1", "jason", versions=[affected]))
     )
     assert (await world.node("advisory", "import", str(file))).code == 0
-    assert await gate(world.user, "acme/jason", "1.2.0-acme.1") == {"advisory"}
-    assert await gate(world.user, "acme/jason", "1.3.0") == {"passed"}
+    for version in versions:
+        expected = "advisory" if version in failing else "passed"
+        assert await gate(world.user, "acme/jason", version) == {expected}
 
 
 async def test_rules_do_not_block_the_fork(world):
@@ -110,8 +126,8 @@ async def test_a_changed_exception_hides_no_advisory(world, change, has_marker):
 
 
 async def test_an_outage_makes_the_check_incomplete(world):
-    await fork(world, "1.0.0", "1.3.0")
-    assert await gate(world.user, "acme/jason", "1.3.0") == {"passed"}
+    await fork(world, "0.9.0", "1.0.0")
+    assert await gate(world.user, "acme/jason", "0.9.0") == {"passed"}
     world.upstream.outage = unavailable
     assert await gate(world.user, "acme/jason", "1.0.0") == {"incomplete"}
 
