@@ -79,7 +79,7 @@ def measure(stack: ExitStack, folder: Path, scratch: Path, packages: int, releas
     figures.add("files", wait_until_complete(source, upstream.stats()["files"])["files"], digits=0)
 
     full, later = str(scratch / "full.tar"), str(scratch / "later.tar")
-    figures.run("full export", source, "export", full, "--format", "4", cpu_s=180)
+    figures.run("full export", source, "export", full, cpu_s=180)
     figures.run("full import", target, "import", full, cpu_s=480)
     figures.list_versions("the first time", target)
 

@@ -1,12 +1,16 @@
 """Every format of a complete mirror's export and of its index remains readable."""
 
+import json
+import tarfile
+
 import pytest
 
-from hexhub.cli.mirroring.bundle import FORMAT
+from hexhub.cli.mirroring.bundle import FORMAT, MANIFEST
 from tests.ports import free_port
 from tests.support import generated_upstream, listed_files
-from tests.support.node import RunningNode
-from tests.upgrade import releases
+from tests.support.node import ROOT, RunningNode
+from tests.support.polling import until
+from tests.upgrade import released_cli, releases
 from tests.upgrade.saved_stores import unpack
 from tests.upgrade.write_complete_export import PACKAGES, archive_of
 from tests.upgrade.write_saved_files import mirror_settings
@@ -50,6 +54,48 @@ def test_an_index_omits_its_files_from_a_new_export(saved, tmp_path):
     assert int(printed.split()[1]) <= 2 + PACKAGES  # the lists, and entries with another signature
 
 
+def format_of(file):
+    with tarfile.open(file) as archive:
+        return json.load(archive.extractfile(MANIFEST))["format"]
+
+
+@pytest.mark.parametrize("is_node_old", [True, False], ids=["old node", "new node"])
+def test_format_3_of_0_12_0_is_imported_and_continued_in_format_4(tmp_path, is_node_old):
+    """The two commands take turns. 0.12.0 is the last release that writes format 3."""
+    old = releases.check_out(releases.V0_12_0)
+    files = [str(tmp_path / f"week-{week}.tar") for week in range(3)]
+    with generated_upstream.serving(
+        tmp_path / "upstream", PACKAGES, plain=True, has_rsa=True
+    ) as upstream:
+        (tmp_path / "upstream.pem").write_text(upstream.public_key)
+        node = RunningNode(tmp_path, upstream.settings, old if is_node_old else ROOT)
+
+        def is_current():
+            return node.operator("GET", "/mirror/complete")["stored"] == upstream.stats()["files"]
+
+        try:
+            node.command("mirror", "complete", "on", "--wait")
+            for week, code in enumerate((old, ROOT, old)):
+                upstream.publish(f"lib{week}")
+                until(is_current, "a poll")
+                since = ("--since", files[week - 1]) if week else ()
+                done = released_cli.hexhub(code, node, "mirror", "export", files[week], *since)
+                assert done.code == 0, done
+            expected = upstream.stats()["files"]
+        finally:
+            assert node.stop() == 0
+    assert list(map(format_of, files)) == [3, 4, 4]
+    (tmp_path / "offline").mkdir()
+    node = RunningNode(tmp_path / "offline", offline(tmp_path))
+    try:
+        for file in files:
+            node.command("mirror", "import", file)
+        report = listed_files.check(f"{node.url}/repo", node.public_key())
+    finally:
+        assert node.stop() == 0
+    assert (report.faults, report.files) == ([], expected)
+
+
 def test_an_earlier_release_refuses_it_and_names_the_remedy(saved, tmp_path, request):
     release = {3: releases.V0_9_0, 4: releases.V0_10_0}[request.node.callspec.params["saved"]]
     node = RunningNode(tmp_path, offline(saved), releases.check_out(release))
@@ -61,7 +107,7 @@ def test_an_earlier_release_refuses_it_and_names_the_remedy(saved, tmp_path, req
     assert "upgrade HexHub" in done.text
 
 
-def test_the_default_format_and_a_resend_reach_0_10_0(tmp_path):
+def test_the_default_format_and_a_resend_reach_0_11_0(tmp_path):
     full, later = str(tmp_path / "full.tar"), str(tmp_path / "later.tar")
     with generated_upstream.serving(
         tmp_path / "upstream", PACKAGES, plain=True, has_rsa=True
@@ -75,7 +121,7 @@ def test_the_default_format_and_a_resend_reach_0_10_0(tmp_path):
         finally:
             assert node.stop() == 0
     (tmp_path / "old").mkdir()
-    node = RunningNode(tmp_path / "old", offline(tmp_path), releases.check_out(releases.V0_10_0))
+    node = RunningNode(tmp_path / "old", offline(tmp_path), releases.check_out(releases.V0_11_0))
     try:
         for words in (("import", full), ("evict", "lib0"), ("import", later)):
             node.command("mirror", *words)

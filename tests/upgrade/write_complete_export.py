@@ -31,7 +31,7 @@ def main():
             node = RunningNode(root, upstream.settings)
             try:
                 node.command("mirror", "complete", "on", "--wait")
-                node.command("mirror", "export", str(root / "full.tar"), "--format", str(FORMAT))
+                node.command("mirror", "export", str(root / "full.tar"))
                 for number in range(PACKAGES):
                     upstream.publish(f"lib{number}")
                 files = upstream.stats()["files"]

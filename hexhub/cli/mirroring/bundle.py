@@ -8,7 +8,7 @@ from typing import Any
 from hexhub.schema import PUBLIC
 
 FORMAT = 4
-"""The newest export format. A complete mirror uses 3 or 4. Other exports use 1, which every release
+"""The format of a complete mirror's export; 3 is only read. Other exports use 1, which every release
 imports, or 2 with vendors or sources. Earlier releases refuse a format instead of ignoring its new parts."""
 MANIFEST = "hexhub-mirror.json"
 FILES = "files/"

@@ -89,8 +89,7 @@ class CompleteExport:
             raise Failed("the file name has an invisible character; choose another", ExitCode.USAGE)
         base = bundle_index.read(bundle_index.path_of(since)) if since else None
         self._earlier = base.digests if base else set()
-        number = selection.format or (base.export_format if base else 3)
-        self.index = ExportIndex(secrets.token_hex(16), Path(file).name, export_format=number)
+        self.index = ExportIndex(secrets.token_hex(16), Path(file).name)
         self.index.base_id = base.id if base else None
         self.transfer = Transfer(
             id=self.index.id,
@@ -100,7 +99,7 @@ class CompleteExport:
             base_id=base.id if base else None,
             base_name=base.name if base else None,
             base_repeats=base.repeats if base else [],
-            format=number,
+            format=bundle.FORMAT,
             has_all_files=OTHER_FILES in self._resend,
         )
         self.size = 0
@@ -140,10 +139,9 @@ class CompleteExport:
                 self._write_batch(write, paths, lists_at)
                 paths, size = [], 0
         self._write_batch(write, paths, lists_at)  # even an empty one fails after a pause
-        if self.transfer.format > 3:
-            self.transfer.exceptions = sorted(
-                e for e in self.lacking if e.isascii() and e.isprintable()
-            )
+        self.transfer.exceptions = sorted(
+            e for e in self.lacking if e.isascii() and e.isprintable()
+        )
 
     def _list_packages(self) -> Iterator[Row]:
         after = ""
@@ -164,9 +162,8 @@ class CompleteExport:
                 self.index.digests.add(digest(each.path, hashlib.sha256(each.body).hexdigest()))
                 self.lacking.discard(each.path)
                 self.size += len(each.body)
-            name, batches = f"batches/{len(self.transfer.batches)}", self.transfer.batches
-            if self.transfer.format > 3:
-                name, data = f"{name}.tar", transfer_batch.to_tar(files)
+            batches = self.transfer.batches
+            name, data = f"batches/{len(batches)}.tar", transfer_batch.to_tar(files)
             tls_only = sum(each.tls_only for each in files)
             batches.append(Batch(name, hashlib.sha256(data).hexdigest(), len(files), tls_only))
             write(name, data)

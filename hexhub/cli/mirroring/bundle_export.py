@@ -13,7 +13,7 @@ from datetime import datetime
 from functools import partial
 from itertools import chain, groupby
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 import msgspec
@@ -32,7 +32,7 @@ from hexhub.cli.mirroring import (
     source_requests,
     trust,
 )
-from hexhub.cli.mirroring.bundle_batches import CompleteExport, Selection
+from hexhub.cli.mirroring.bundle_batches import CompleteExport, Row, Selection
 from hexhub.cli.mirroring.mirror import (
     CONCURRENCY,
     FETCH_TIMEOUT_S,
@@ -51,10 +51,18 @@ from hexhub.schema import PUBLIC
 IN_MEMORY_MAX = 1024 * 1024
 
 
+class Content(NamedTuple):
+    """The part of an export outside the batches. `files` has each section's, with its upstream."""
+
+    sections: dict[str, Row]
+    files: list[tuple[str, Row]]
+    sources: list[Row]
+    omitted: list[Row]
+
+
 @mirror.command("export")
 @example("mirror.tar")
 @example("mirror.tar --upstream oban")
-@example("week-1.tar --format 4")
 @example("week-2.tar --since week-1.tar.index")
 @example("week-3.tar --since week-2.tar.index --resend plug,jason")
 @example("project.tar --requested")
@@ -82,11 +90,9 @@ IN_MEMORY_MAX = 1024 * 1024
 @click.option(
     "--format",
     "number",
-    type=click.IntRange(3, bundle.FORMAT),
+    type=int,
     metavar="NUMBER",
-    help="The format of a complete mirror's export. Scanners can inspect format 4, which needs "
-    "0.11.0 on the importing hub.",
-    show_default="that of --since, or 3",
+    help="Require a complete mirror's export in this format. Only 4, the default, is supported.",
 )
 @click.option(
     "--requested",
@@ -116,10 +122,17 @@ def mirror_export(
         raise Failed("use --requested without --since, --resend and --format", ExitCode.USAGE)
     if resend and not since:
         raise Failed("--resend needs --since: a full export has every package", ExitCode.USAGE)
+    if number not in (None, bundle.FORMAT):
+        problem = (
+            f"format {number} cannot be written: omit --format, and import with 0.11.0 or later"
+        )
+        raise Failed(problem, ExitCode.USAGE)
     named = [name for name in dict.fromkeys(upstreams) if select_upstream(options, name)]
     complete = None if requested else bundle_batches.begin_export(options, file, selection)
     try:
-        _export(options, file, named, complete, as_json)
+        content = _select_content(options, named, complete)
+        _write_export(options, file, content, complete)
+        _report_export(options, file, content, complete, as_json)
     except Failed as error:
         if complete is None or error.aborts_batch:
             raise
@@ -127,53 +140,64 @@ def mirror_export(
         raise Failed(f"{str(error).rstrip('.')}. {advice}", error.exit_code) from None
 
 
-def _export(
-    options: Options, file: str, named: list[str], complete: CompleteExport | None, as_json: bool
-) -> None:
-    sources, evicted = source_requests.exportable(options)
+def _select_content(options: Options, named: list[str], complete: CompleteExport | None) -> Content:
+    sources, omitted = source_requests.exportable(options)
     is_skipped = (named or sources) and is_public_disabled(options)
     sections = {PUBLIC: {"files": []} if is_skipped else _section(options, complete=complete)}
     sections |= {name: _section(options, name) for name in named}
+    for name, section in sections.items():
+        # Not in the manifest, because the name may be withheld.
+        omitted += label_results(name, section.pop("omitted", []))
+        if complete:
+            _omit_unchanged(complete, name, section)
     if complete:
         sources = [
             row for row in sources if "sha256" not in row or complete.add(row["url"], row["sha256"])
         ]
-        for name, section in sections.items():
-            section["files"] = [
-                row
-                for row in section["files"]
-                if _is_index(row)
-                or complete.add(bundle.folder_of(name) + row["path"], row["sha256"])
-            ]
-            for row in section.get("removed", ()):
-                row["repeated"] = not complete.add(f"{name}/{row['name']}", row["version"])
-            if "facts" in section:
-                section["facts"] = [
-                    row for row in section["facts"] if _is_new_fact(complete, name, row)
-                ]
-    # Not in the manifest, because the name may be withheld.
-    omitted = evicted + [
-        row
-        for name, each in sections.items()
-        for row in label_results(name, each.pop("omitted", []))
-    ]
-    manifest: dict[str, Any] = {"format": 1, **sections[PUBLIC]}
-    if named:
-        manifest |= {"format": 2, "upstreams": {name: sections[name] for name in named}}
-    if sources:
-        manifest |= {"format": 2, "sources": sources}
     files = [(name, row) for name, section in sections.items() for row in section["files"]]
+    return Content(sections, files, sources, omitted)
+
+
+def _omit_unchanged(complete: CompleteExport, upstream: str, section: Row) -> None:
+    """Add a section to the index, and remove the files and facts that an earlier export had."""
+    section["files"] = [
+        row
+        for row in section["files"]
+        if _is_index(row) or complete.add(bundle.folder_of(upstream) + row["path"], row["sha256"])
+    ]
+    for row in section.get("removed", ()):
+        row["repeated"] = not complete.add(f"{upstream}/{row['name']}", row["version"])
+    if "facts" in section:
+        section["facts"] = [
+            row for row in section["facts"] if _is_new_fact(complete, upstream, row)
+        ]
+
+
+def _write_export(
+    options: Options, file: str, content: Content, complete: CompleteExport | None
+) -> None:
+    manifest: Row = {"format": 1, **content.sections[PUBLIC]}
+    if named := {name: each for name, each in content.sections.items() if name != PUBLIC}:
+        manifest |= {"format": 2, "upstreams": named}
+    if content.sources:
+        manifest |= {"format": 2, "sources": content.sources}
     try:
         with (
             replacing(Path(file), mode=0o600 if named else 0o666) as output,
             tarfile.open(fileobj=output, mode="w", format=tarfile.PAX_FORMAT) as archive,
         ):
-            _write_members(options, archive, Path(file).parent, manifest, files, complete)
+            _write_members(options, archive, Path(file).parent, manifest, content.files, complete)
         if complete:
             complete.index.include_repeated(complete.index_path)
             complete.index.write(complete.index_path)
     except OSError as error:
         raise Failed(f"{file}: {error.strerror or error}") from None
+
+
+def _report_export(
+    options: Options, file: str, content: Content, complete: CompleteExport | None, as_json: bool
+) -> None:
+    sections, files, sources, omitted = content
     stale = [
         row for name, each in sections.items() for row in label_results(name, each.get("stale", []))
     ]
@@ -223,7 +247,7 @@ def _write_members(
             if complete and _is_index(row):  # it may have changed since it was listed
                 chunks = [body := b"".join(chunks)]
                 row["sha256"] = hashlib.sha256(body).hexdigest()
-                if (name, row["path"]) == (PUBLIC, "versions") and complete.transfer.format > 3:
+                if (name, row["path"]) == (PUBLIC, "versions"):
                     complete.expect(body)
             _write(archive, bundle.folder_of(name) + row["path"], chunks, folder)
     sources = manifest.get("sources", [])
@@ -243,14 +267,8 @@ def _write_members(
         complete.transfer.created_at = min(map(datetime.fromisoformat, times))
         complete.write_batches(lambda name, data: _write(archive, name, [data], folder), lists_at)
         # The batches may have files of a signing key that was added meanwhile.
-        manifest = (
-            manifest
-            | trust.export_lists(options, PUBLIC)
-            | {
-                "format": complete.transfer.format,
-                "transfer": msgspec.to_builtins(complete.transfer),
-            }
-        )
+        manifest = manifest | trust.export_lists(options, PUBLIC)
+        manifest |= {"format": bundle.FORMAT, "transfer": msgspec.to_builtins(complete.transfer)}
         _write(archive, bundle.MANIFEST, [_encode_manifest(manifest)], folder)
 
 

@@ -8,13 +8,13 @@ import json
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Literal
 
 import msgspec
 
 from hexhub.cli.common.exit_codes import ExitCode
 from hexhub.cli.common.transfers import replacing
 from hexhub.cli.framework.node import Failed
+from hexhub.cli.mirroring import bundle
 from hexhub.clock import SYSTEM_CLOCK
 
 FORMAT = 1
@@ -41,7 +41,6 @@ class ExportIndex:
     id: str
     name: str
     digests: set[bytes] = field(default_factory=set)
-    export_format: int = 3
     base_id: str | None = None
     repeats: list[str] = field(default_factory=list)
 
@@ -57,11 +56,8 @@ class ExportIndex:
         """Save the index. Raises OSError."""
         digests = base64.b64encode(b"".join(sorted(self.digests))).decode()
         value = {"format": FORMAT, "id": self.id, "name": self.name, "digests": digests}
-        value |= {
-            "export_format": self.export_format,
-            "base_id": self.base_id,
-            "repeats": self.repeats,
-        }
+        # A 0.12.0 command continues in `export_format`.
+        value |= {"export_format": bundle.FORMAT, "base_id": self.base_id, "repeats": self.repeats}
         with replacing(target, mode=0o666) as file:
             file.write(json.dumps(value).encode())
 
@@ -81,8 +77,8 @@ def read(path: Path) -> ExportIndex:
             raise Failed(f"{path} has an unsupported format; upgrade HexHub", ExitCode.USAGE)
         data = base64.b64decode(value["digests"], validate=True)
         digests = {data[at : at + DIGEST_SIZE] for at in range(0, len(data), DIGEST_SIZE)}
-        more = value.get("export_format", 3), value.get("base_id"), value.get("repeats", [])
-        more = msgspec.convert(more, tuple[Literal[3, 4], str | None, list[str]])
+        more = value.get("base_id"), value.get("repeats", [])
+        more = msgspec.convert(more, tuple[str | None, list[str]])
         return ExportIndex(str(value["id"]), str(value["name"]), digests, *more)
     except OSError as error:
         raise Failed(f"{path}: {error.strerror or error}; {advice}", ExitCode.USAGE) from None

@@ -30,6 +30,8 @@ WAIT_S = 2.0
 IMPORT_PAUSE = timedelta(seconds=30)
 RESENT_MAX = 100
 """An operator carries the command across the gap, perhaps on paper."""
+FORMAT_OPTION = ["--format", "4"]
+"""The connected hub is upgraded last, and 0.12.0 writes format 3 without this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,13 +161,13 @@ class ImportedMirror:
         # A later export with the base's name has overwritten the base's index.
         later = state.missing + [newest.name] * (bool(state.missing) and newest != base)
         if base is None or later.count(base.name) > state.is_base_partial:
-            return shlex.join([*words, "--format", str(newest.format)])
+            return shlex.join([*words, *FORMAT_OPTION])
         words += ["--since", f"{base.name}.index"]
         if len(names) > RESENT_MAX:  # a skipped transfer's packages are exported anyway
             is_skipped = state.missing and not state.is_base_partial
             names = [] if is_skipped else as_ranges(names, self.coverage.listed_packages())
         if state.is_base_partial:
-            words += ["--format", "4"] * (base.format == 3)
+            words += FORMAT_OPTION * (base.format == 3)
             names += [OTHER_FILES] * (not base.is_intact)
         return shlex.join(words + ["--resend", ",".join(names)] * bool(names))
 

@@ -168,7 +168,7 @@ def check_transfer(state: dict[str, Any]) -> Iterator[Finding]:
     elif state.get("is_comparing"):
         yield unchecked("transfer", "the cache is being compared with the imported lists")
     elif state.get("unconfirmed"):
-        fix = f"list them with `{listing}`. An export with --format 4 names the exceptions"
+        fix = f"list them with `{listing}`. A transfer in format 4 names the exceptions"
         yield Finding("transfer", "note", message, fix, cause="transfer_unconfirmed")
     elif state["summary"]:
         yield Finding("transfer", "ok", message)

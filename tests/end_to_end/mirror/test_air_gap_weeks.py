@@ -53,7 +53,7 @@ def test_clients_work_after_each_of_eight_transfers(tmp_path):
 
         run(outside, "mirror complete on --wait")
         version = pass_week()
-        run(outside, "mirror export week-01.tar --format 4")
+        run(outside, "mirror export week-01.tar")
         subprocess.run(
             "mkdir week-01 && tar -xf week-01.tar -C week-01", shell=True, check=True, cwd=tmp_path
         )

@@ -20,6 +20,7 @@ from hexhub.schema import AuditRecord
 from tests.hexhub.backup.command_support import SECRET
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.complete.fills import FILES, RELEASES, configure, follow, offered
+from tests.hexhub.mirror.complete.format_3 import convert_to_format_3
 from tests.hexhub.mirror.read_ahead.walks import mirror_of, output, request
 from tests.hexhub.mirror.release_checks import add_rules, gate, settle
 
@@ -61,7 +62,7 @@ def manifest_of(file):
 async def test_every_interface_shows_a_gap_and_its_remedy(world, node, offline, export):
     await add_rules(node, "deny oak == 1.1.0")
     world.upstream.publish("oak", "1.1.0")
-    await output(offline, "import", full := await export("full.tar", "--format", "4"))
+    await output(offline, "import", full := await export("full.tar"))
     assert manifest_of(full)["transfer"]["exceptions"] == ["tarballs/oak-1.1.0.tar"]
     text = (await offline("status")).out
     assert "complete as of" in text
@@ -94,7 +95,7 @@ async def test_every_interface_shows_a_gap_and_its_remedy(world, node, offline, 
 
 
 async def test_status_shows_a_gap_and_its_repair_immediately(offline, export):
-    await output(offline, "import", full := await export("full.tar", "--format", "4"))
+    await output(offline, "import", full := await export("full.tar"))
     await offline("doctor")
     await output(offline, "evict", "--yes", "elm")
     assert "The imported mirror has gaps" in (await offline("status")).out
@@ -103,7 +104,7 @@ async def test_status_shows_a_gap_and_its_repair_immediately(offline, export):
 
 
 async def test_the_remedy_does_not_address_the_offline_hub(offline, export):
-    await output(offline, "import", full := await export("full.tar", "--format", "4"))
+    await output(offline, "import", full := await export("full.tar"))
     await output(offline, "evict", "--yes", "elm")
     admin = await offline.hub.user("root", admin=True, permissions=("admin",))
     second, url = await export("second.tar", since=full), offline.hub.url
@@ -116,26 +117,39 @@ async def test_the_remedy_does_not_address_the_offline_hub(offline, export):
 async def test_format_3_confirms_only_the_gaps_of_an_eviction(world, node, offline, export):
     await add_rules(node, "deny oak == 1.1.0")
     world.upstream.publish("oak", "1.1.0")
-    await output(offline, "import", full := await export("full.tar"))
-    assert manifest_of(full)["format"] == 3
+    convert_to_format_3(full := await export("full.tar"))
+    await output(offline, "import", full)
     state = (await output(offline, "stats"))["transfer"]
     assert (state["unconfirmed"], state["gaps"]) == (1, 0)
-    assert "--format 4" in (await offline("doctor")).out
+    assert "in format 4 names the exceptions" in (await offline("doctor")).out
     assert "The imported mirror" not in (await offline("status")).out
     await output(offline, "evict", "--yes", "--path", "tarballs/elm-1.0.0.tar")
-    done = await offline("mirror", "import", await export("second.tar", since=full))
+    convert_to_format_3(second := await export("second.tar", since=full))
+    done = await offline("mirror", "import", second)
     assert (done.code, done.err.rstrip().endswith("--resend elm")) == (10, True)
+
+    third = await export("third.tar", "--resend", "elm", since=second)
+    assert manifest_of(third)["format"] == 4
+    await output(offline, "import", third)
+    state = (await output(offline, "stats"))["transfer"]
+    assert (state["unconfirmed"], state["gaps"], state["excluded"]) == (0, 0, 1)
+
+
+async def test_format_3_is_not_written(world, node):
+    done = await node("mirror", "export", str(world.folder / "full.tar"), "--format", "3")
+    assert (done.code, "omit --format" in done.err) == (2, True)
+    assert not list(world.folder.glob("full.tar*"))
 
 
 async def test_a_denied_and_evicted_package_is_no_gap(offline, export):
-    await output(offline, "import", await export("full.tar", "--format", "4"))
+    await output(offline, "import", await export("full.tar"))
     await add_rules(offline, "deny elm")
     assert (await offline("mirror", "evict", "--yes", "elm")).code == 0
     assert "except 3 files (0 gaps)" in (await offline("doctor")).out
 
 
 async def test_evicted_lists_are_a_gap(offline, export):
-    await output(offline, "import", full := await export("full.tar", "--format", "4"))
+    await output(offline, "import", full := await export("full.tar"))
     await output(offline, "evict", "--yes", "--path", "versions")
     assert (await output(offline, "stats"))["transfer"]["command"].endswith("full.tar.index")
     await output(offline, "import", await export("second.tar", since=full))
@@ -151,7 +165,7 @@ async def test_a_repeated_export_is_not_a_skipped_transfer(world, offline, expor
 
 
 async def test_a_replaced_transfer_stays_replaced_in_the_weekly_chain(offline, export):
-    await output(offline, "import", full := await export("full.tar", "--format", "4"))
+    await output(offline, "import", full := await export("full.tar"))
     third = await export("third.tar", since=await export("second.tar", since=full))
     done = await offline("mirror", "import", third)
     assert (done.code, "--since full.tar.index" in done.err) == (10, True)
@@ -160,7 +174,7 @@ async def test_a_replaced_transfer_stays_replaced_in_the_weekly_chain(offline, e
 
 
 async def test_the_cleanup_deletes_only_removed_releases(world, offline, export):
-    await output(offline, "import", full := await export("full.tar", "--format", "4"))
+    await output(offline, "import", full := await export("full.tar"))
     for name in ("ash", "elm"):
         world.upstream.remove(name, "1.1.0")
     assert (await offline("mirror", "import", await export("next.tar", since=full))).code == 0
@@ -204,7 +218,7 @@ async def test_a_mistyped_resend_warns(world, node, export):
 
 async def test_an_extracted_export_is_plain_tar_and_is_imported(world, offline, export):
     folder, paths = world.folder / "media", set()
-    with tarfile.open(await export("full.tar", "--format", "4")) as archive:
+    with tarfile.open(await export("full.tar")) as archive:
         for member in archive:
             (folder / member.name).parent.mkdir(parents=True, exist_ok=True)
             (folder / member.name).write_bytes(archive.extractfile(member).read())
@@ -372,14 +386,18 @@ async def test_the_removals_of_a_lost_transfer_are_named(world, offline, export)
     assert (done.code, "tarballs/ash-1.1.0.tar" in done.out) == (10, True)
 
 
-@pytest.mark.parametrize("lost", ["weekly.tar", "other.tar"])
-async def test_a_reused_name_leads_to_a_full_export(world, offline, export, lost):
-    await output(offline, "import", file := await export("weekly.tar", "--format", "4"))
+@pytest.mark.parametrize(
+    ("lost", "number"), [("weekly.tar", 4), ("other.tar", 4), ("other.tar", 3)]
+)
+async def test_a_reused_name_leads_to_a_full_export(world, offline, export, lost, number):
+    await output(offline, "import", file := await export("weekly.tar"))
     for version, name in (("1.2.0", lost), ("1.3.0", "weekly.tar")):
         world.upstream.publish("ash", version)
         os.replace(f"{file}.index", last := f"{world.folder}/last.index")
         os.remove(file)
         file = await export(name, "--since", last)
+    if number == 3:
+        convert_to_format_3(file)
     done = await offline("mirror", "import", file)
     *_, name, option, value = done.err.split()
     assert (done.code, option, value) == (10, "--format", "4")
@@ -402,7 +420,7 @@ async def test_an_export_lists_no_installer_that_the_fill_lacks(world, offline):
     await follow(world, node, hours=2)
     await follow(world, node)
     release("3.1.0")
-    await output(node, "export", file := str(world.folder / "first.tar"), "--format", "4")
+    await output(node, "export", file := str(world.folder / "first.tar"))
     await output(offline, "import", file)
     rows = (await offline.hub.nobody.get("/installs/hex.csv")).body.decode().splitlines()
     newest = rows[-1].partition(",")[0]

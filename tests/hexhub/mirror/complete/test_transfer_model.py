@@ -81,7 +81,7 @@ class Model:
 
     async def week(self, number):
         await self.change_upstream()
-        options = ("--since", f"{self.base}.index") if self.base else ("--format", "4")
+        options = ("--since", f"{self.base}.index") if self.base else ()
         fate = self.random.choice(FATES) if self.base else "imported"
         self.base = file = await self.export(f"week-{number}.tar", *options)
         late, self.late = self.late, [file] if fate == "late" else []

@@ -17,6 +17,7 @@ from hexhub.mirror.complete import imported_mirror
 from hexhub.schema import MirrorTransfer
 from hexhub.sites.web.common.formatting import finding_text
 from tests.hexhub.mirror.complete.fills import RELEASES, configure, follow, offered
+from tests.hexhub.mirror.complete.format_3 import convert_to_format_3
 from tests.hexhub.mirror.read_ahead.walks import output, request
 from tests.support.packages import tarball
 
@@ -69,12 +70,14 @@ async def close_gap(world, node, offline):
     return command
 
 
-@pytest.mark.parametrize("number", ["3", "4"])
+@pytest.mark.parametrize("number", [3, 4])
 @pytest.mark.parametrize("index", ["first", "resend"])
 async def test_a_withheld_batch_of_the_first_transfer_is_resent(
     world, node, offline, number, index
 ):
-    await export(world, node, "first.tar", "--format", number)
+    await export(world, node, "first.tar")
+    if number == 3:
+        convert_to_format_3("first.tar")
     media = extract_without("first.tar", "tarballs/elm-1.1.0.tar")
     assert (await offline("mirror", "import", media)).code == 1
     for words in scanner_hit_commands("elm", "1.1.0"):
@@ -90,7 +93,7 @@ async def test_a_withheld_batch_of_the_first_transfer_is_resent(
 
 async def test_the_batches_after_a_withheld_entry_are_imported(world, node, offline, monkeypatch):
     monkeypatch.setattr(transfer_batch, "FILES_MAX", 1)
-    await export(world, node, "first.tar", "--format", "4")
+    await export(world, node, "first.tar")
     media = extract_without("first.tar", "packages/ash")
     assert (await offline("mirror", "import", media)).code == 1
     assert (await request(offline, "/repo/tarballs/oak-1.0.0.tar")).status == 200
@@ -102,7 +105,7 @@ async def test_many_gaps_are_resent_as_ranges(world, node, offline, monkeypatch)
     monkeypatch.setattr(imported_mirror, "RESENT_MAX", 3)
     for number in range(8):
         world.upstream.publish(f"fir{number}", "1.0.0")
-    await export(world, node, "first.tar", "--format", "4")
+    await export(world, node, "first.tar")
     await output(offline, "import", "first.tar")
     for number in (0, 1, 2, 6, 7):
         await output(offline, "evict", "--yes", f"fir{number}")
@@ -130,7 +133,7 @@ async def with_installer(world):
 
 @pytest.mark.parametrize("loss", ["withheld", "evicted"])
 async def test_a_lost_list_of_installers_is_resent(world, with_installer, offline, loss):
-    await export(world, with_installer, "first.tar", "--format", "4")
+    await export(world, with_installer, "first.tar")
     if loss == "withheld":
         media = extract_without("first.tar", "installs/hex.csv")
         assert (await offline("mirror", "import", media)).code == 1

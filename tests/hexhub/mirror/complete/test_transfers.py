@@ -43,7 +43,7 @@ async def week(world, node, name, since):
 def batch_paths(file):
     with tarfile.open(file) as archive:
         members = [each for each in archive if each.name.startswith("batches/")]
-        batches = (transfer_batch.decode(archive.extractfile(each).read()) for each in members)
+        batches = (transfer_batch.from_tar(archive.extractfile(each).read()) for each in members)
         return {each.path for batch in batches for each in batch}
 
 
@@ -139,7 +139,7 @@ async def test_a_damaged_transfer_changes_nothing_that_was_served(world, node, o
     second = world.folder / await week(world, node, "second.tar", full)
     data = second.read_bytes()
     with tarfile.open(second) as archive:
-        batch, manifest = archive.getmember("batches/0"), archive.getmember(bundle.MANIFEST)
+        batch, manifest = archive.getmember("batches/0.tar"), archive.getmember(bundle.MANIFEST)
     middle = batch.offset_data + batch.size // 2
     changed = data[:middle] + bytes([data[middle] ^ 1]) + data[middle + 1 :]
     second.write_bytes(
