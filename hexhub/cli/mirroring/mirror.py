@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from dataclasses import replace
@@ -158,37 +158,62 @@ def mirror_add(
         query = upstream_query(name)
         lists = options.request("POST", "/mirror/lists", query=query, timeout_s=FETCH_TIMEOUT_S)
         results += label_results(name, lists)
-    for package in packages:
-        try:
-            wanted += _resolve(options, selected, package)
-        except Failed as error:
-            if error.aborts_batch:
-                raise
-            results.append(file_result(package, "failed", str(error)))
-    distinct: dict[tuple[str, str, str], LockedRelease] = {}
-    for each in wanted:
-        distinct.setdefault((each.repository, each.name, each.version), each)
-    with ThreadPoolExecutor(CONCURRENCY) as pool:
-        fetched = pool.map(lambda each: _fetch(options, each, with_docs), distinct.values())
-        for found in progress(fetched, len(distinct), "Fetching"):
-            seen = {row["path"] for row in results}  # releases share registry entries
-            results += [row for row in found if row["path"] not in seen]
+    resolved, failures = _resolve_all(options, selected, packages)
+    results += failures
+    releases = _distinct(wanted + resolved)
+    results += _fetch_all(options, releases, with_docs, {row["path"] for row in results})
     if with_docs and PUBLIC in used:
         results += _fetch_elixir_docs(options)
     if with_sources:
-        found = _fetch_from_sources(options, parsed, distinct.values(), versions, platforms)
-        for file in parsed:
-            found += source_requests.project_downloads(*file)
+        found = _fetch_from_sources(options, parsed, releases, versions, platforms)
         results += _fetch_plugins(options, found, platforms, {row["path"] for row in results})
-    repositories = {each.organization for file in parsed for each in file.lock.releases}
+    _hint_at_package_export(parsed, named, results)
+    report_results(results, as_json)
+
+
+def _resolve_all(
+    options: Options, upstream: str, packages: Iterable[str]
+) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
+    """Return the releases that the packages need, and a result for each package that failed."""
+    releases, failures = [], []
+    for package in packages:
+        try:
+            releases += _resolve(options, upstream, package)
+        except Failed as error:
+            if error.aborts_batch:
+                raise
+            failures.append(file_result(package, "failed", str(error)))
+    return releases, failures
+
+
+def _fetch_all(
+    options: Options, releases: list[LockedRelease], docs: bool, seen: set[str]
+) -> Iterator[dict[str, Any]]:
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        fetched = pool.map(lambda each: _fetch(options, each, docs), releases)
+        for found in progress(fetched, len(releases), "Fetching"):
+            yield from (row for row in found if row["path"] not in seen)
+            seen.update(row["path"] for row in found)  # releases share registry entries
+
+
+def _distinct(releases: Iterable[LockedRelease]) -> list[LockedRelease]:
+    first: dict[tuple[str, str, str], LockedRelease] = {}
+    for each in releases:
+        first.setdefault((each.repository, each.name, each.version), each)
+    return list(first.values())
+
+
+def _hint_at_package_export(
+    locks: Iterable[LockFile], named: list[str], results: list[dict[str, Any]]
+) -> None:
+    repositories = {each.organization for file in locks for each in file.lock.releases}
     if repositories - {PUBLIC, *named} or any(row["reason"] == HOSTED_REASON for row in results):
         click.echo(with_hub(EXPORT_HINT), err=True)
-    report_results(results, as_json)
 
 
 def _fetch_from_sources(
     options: Options,
-    locks: Iterable[LockFile],
+    locks: Sequence[LockFile],
     releases: Iterable[LockedRelease],
     tools: dict[str, list[str]],
     platforms: Iterable[str],
@@ -206,7 +231,8 @@ def _fetch_from_sources(
     distinct = {tuple(each.items()): each for each in wanted}.values()
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         found = pool.map(lambda each: source_requests.prefetch(options, each, platforms), distinct)
-        return [row for rows in progress(found, len(distinct), "Fetching sources") for row in rows]
+        rows = [row for each in progress(found, len(distinct), "Fetching sources") for row in each]
+    return rows + [row for file in locks for row in source_requests.project_downloads(*file)]
 
 
 def _fetch_plugins(
