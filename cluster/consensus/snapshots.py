@@ -476,7 +476,7 @@ class Snapshots:
 
         After a crash in between, the next start completes the installation.
         """
-        self._count(arrived.meta)
+        self._commit_meta(arrived.meta)
         self._state.switch(arrived.rows)
         self._journal.rebase(arrived.meta.index, arrived.meta.members, arrived.meta.non_voters)
         self._release_incoming_file()
@@ -591,9 +591,9 @@ class Snapshots:
         verify(target, meta, self._state.inspect_copy)
         sync_directory(self.path)
         self._state.sync()  # durable up to here, before the journal is truncated
-        self._count(meta)
+        self._commit_meta(meta)
 
-    def _count(self, meta: Meta) -> None:
+    def _commit_meta(self, meta: Meta) -> None:
         with self._lock:
             if self.meta is not None and meta.index <= self.meta.index:
                 # a newer one was received meanwhile, and must not be replaced by this one (M3)

@@ -49,7 +49,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
         "mirroring.sources",
     ),
     "network": ("accounts.network",),
-    "announcement": ("maintenance.notice",),
+    "announcement": ("maintenance.announcement",),
     "org": (
         "accounts.org",
         "accounts.members",

@@ -33,7 +33,7 @@ MISSING_SHOWN_MAX = 20
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @as_json
 @click.pass_obj
-def recover(
+def recover_cluster(
     options: Options,
     discard_others: bool,
     allow_missing_objects: bool,
@@ -47,7 +47,7 @@ def recover(
 
     Exit code 7: the replica lacks objects, and nothing was changed.
     """
-    from cluster import ClusterError, members_on_disk, recover as keep, replicas_on_disk
+    from cluster import ClusterError, members_on_disk, recover, replicas_on_disk
     from hexhub.backup import copied_tables
 
     options.local.confirm_offline_change()
@@ -70,7 +70,7 @@ def recover(
             else []
         )
         copied_tables.mark(directory)
-        index, term = keep(directory, name=me)
+        index, term = recover(directory, name=me)
         loosened = _find_loosened(options, voters if me in replicas else [*voters, me])
         if me not in replicas and options.config.storage_type == "local":
             missing = _report_voter_objects(options)

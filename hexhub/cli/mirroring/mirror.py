@@ -167,7 +167,9 @@ def mirror_add(
     if with_sources:
         found = _fetch_from_sources(options, parsed, releases, versions, platforms)
         results += _fetch_plugins(options, found, platforms, {row["path"] for row in results})
-    _hint_at_package_export(parsed, named, results)
+    repositories = {each.organization for file in parsed for each in file.lock.releases}
+    if repositories - {PUBLIC, *named} or any(row["reason"] == HOSTED_REASON for row in results):
+        click.echo(with_hub(EXPORT_HINT), err=True)
     report_results(results, as_json)
 
 
@@ -201,14 +203,6 @@ def _distinct(releases: Iterable[LockedRelease]) -> list[LockedRelease]:
     for each in releases:
         first.setdefault((each.repository, each.name, each.version), each)
     return list(first.values())
-
-
-def _hint_at_package_export(
-    locks: Iterable[LockFile], named: list[str], results: list[dict[str, Any]]
-) -> None:
-    repositories = {each.organization for file in locks for each in file.lock.releases}
-    if repositories - {PUBLIC, *named} or any(row["reason"] == HOSTED_REASON for row in results):
-        click.echo(with_hub(EXPORT_HINT), err=True)
 
 
 def _fetch_from_sources(

@@ -1,8 +1,7 @@
 """Warnings and notes about a change, for the caller who made it.
 
 A notice belongs to one run of a transaction, so a retried, refused or previewed run delivers none.
-`sites/shared/accounts/request_notices.py` renders them. The operator's announcement is unrelated
-(`domain/operations/notices.py`).
+`sites/shared/accounts/request_notices.py` renders them.
 """
 
 from __future__ import annotations

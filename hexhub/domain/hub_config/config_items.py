@@ -23,7 +23,7 @@ from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import publisher_items, upstream_items, webhooks_items
 from hexhub.domain.lifecycle import retention
-from hexhub.domain.operations import notices, sources, upstreams
+from hexhub.domain.operations import announcements, sources, upstreams
 from hexhub.domain.projects import accepted_advisories
 from hexhub.domain.rules import policies, release_rules, upstream_names
 from hexhub.domain.sso import group_roles, requirement
@@ -405,7 +405,7 @@ def _revoke_acceptance(tx: Transaction, origin: Origin, name: Name, now: datetim
 
 
 def _notice(view: View) -> Iterator[tuple[Name, Any]]:
-    if found := notices.current(view):
+    if found := announcements.current(view):
         yield (), notice_value(Notice(text=found.text, level=found.level))
 
 
@@ -417,7 +417,7 @@ def notice_value(given: Notice) -> Any:
 
 
 def _put_notice(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
-    notices.put(tx, origin, value["text"], value.get("level", "warn"), now)
+    announcements.put(tx, origin, value["text"], value.get("level", "warn"), now)
 
 
 def to_builtins(value: object) -> Any:
@@ -568,7 +568,10 @@ KINDS = (
         lambda tx, origin, name, now: sources.disallow(tx, origin, name[0], now),
     ),
     Kind(
-        "notice", _notice, _put_notice, lambda tx, origin, name, now: notices.clear(tx, origin, now)
+        "notice",
+        _notice,
+        _put_notice,
+        lambda tx, origin, _, now: announcements.clear(tx, origin, now),
     ),
 )
 """In apply order: each kind follows the kinds that it depends on."""

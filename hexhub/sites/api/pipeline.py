@@ -9,7 +9,7 @@ from aiohttp.web import StreamResponse
 from cluster import ClusterError, View
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.core import change_notices
-from hexhub.domain.operations import notices
+from hexhub.domain.operations import announcements
 from hexhub.domain.publishing import releases
 from hexhub.errors import BadRequest, Forbidden, HubError, TooManyRequests
 from hexhub.http import auth, bodies, negotiation, otp, parameters, responses
@@ -78,15 +78,15 @@ def _error_response(call: Call, error: Exception) -> StreamResponse:
 def _set_client_message(call: Call) -> None:
     """Set the single message that Hex prints with this response.
 
-    In order of priority: key expiry, the operator's notice, advice for a retired account action.
+    In order of priority: key expiry, the operator's announcement, advice for a retired account action.
     """
     key = call.actor.key
-    text, level = notices.key_expiry_warning(key, call.now) if key else None, "warn"
+    text, level = announcements.key_expiry_warning(key, call.now) if key else None, "warn"
     if text is None:
         with call.hub.store.view() as view:
-            notice = notices.current(view)
-        if notice is not None:
-            text, level = notice.text, notice.level
+            found = announcements.current(view)
+        if found is not None:
+            text, level = found.text, found.level
         else:
             text = deprecations.deprecation_notice(call)
     if text is not None:

@@ -1,8 +1,8 @@
-"""The operator's routes for the notice that every client prints."""
+"""The operator's routes for the announcement, which the admin API calls a notice."""
 
 from __future__ import annotations
 
-from hexhub.domain.operations import notices
+from hexhub.domain.operations import announcements
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.framework.pipeline import READ, WRITE, operator_origin, operator_pipeline
@@ -11,8 +11,8 @@ from hexhub.sites.operator.framework.specs import Spec
 routes = Routes(operator_pipeline)
 
 
-def _shown(notice: notices.Notice | None) -> dict[str, str | None]:
-    return {"text": notice.text if notice else None, "level": notice.level if notice else None}
+def _shown(found: announcements.Announcement | None) -> dict[str, str | None]:
+    return {"text": found.text if found else None, "level": found.level if found else None}
 
 
 @routes.get("/notice", allow=READ)
@@ -20,22 +20,22 @@ def _shown(notice: notices.Notice | None) -> dict[str, str | None]:
 async def show(call: Call) -> object:
     """The current notice."""
     with call.hub.store.view() as view:
-        return _shown(notices.current(view))
+        return _shown(announcements.current(view))
 
 
 @routes.put("/notice", allow=WRITE)
 @Spec(returns="{text: str, level: str}")
 async def put(call: Call, *, text: str, level: str | None) -> object:
     """Set the notice."""
-    notice = await call.hub.store.transact(
-        notices.put, operator_origin(call), text, "warn" if level is None else level, call.now
+    found = await call.hub.store.transact(
+        announcements.put, operator_origin(call), text, "warn" if level is None else level, call.now
     )
-    return _shown(notice)
+    return _shown(found)
 
 
 @routes.delete("/notice", allow=WRITE)
 @Spec(returns="{text: str|null, level: str|null}")
 async def clear(call: Call) -> object:
     """Remove the notice."""
-    await call.hub.store.transact(notices.clear, operator_origin(call), call.now)
+    await call.hub.store.transact(announcements.clear, operator_origin(call), call.now)
     return _shown(None)

@@ -7,7 +7,7 @@ from collections import Counter
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.core import mail_queue
-from hexhub.domain.operations import notices
+from hexhub.domain.operations import announcements
 from hexhub.errors import Errors, Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -73,44 +73,48 @@ async def retry_email(call: Call) -> StreamResponse:
 
 
 @routes.get("/announcement", allow=pipeline.READ_ACCESS)
-async def show_notice(call: Call) -> StreamResponse:
+async def show_announcement(call: Call) -> StreamResponse:
     """Show the current announcement and the form to replace it."""
-    return _notice(call)
+    return _announcement(call)
 
 
-def _notice(call: Call, *, status: int = 200, errors: Errors | None = None) -> Response:
+def _announcement(call: Call, *, status: int = 200, errors: Errors | None = None) -> Response:
     return pipeline.page(
-        "notice.html",
+        "announcement.html",
         status=status,
-        stored=_notice_fields(call),
-        levels=notices.LEVELS,
+        stored=_announcement_fields(call),
+        levels=announcements.LEVELS,
         errors=errors or {},
     )
 
 
-def _notice_fields(call: Call) -> edit_forms.Fields:
+def _announcement_fields(call: Call) -> edit_forms.Fields:
     with call.hub.store.view() as view:
-        found = notices.current(view)
+        found = announcements.current(view)
     return {"text": found.text if found else "", "level": found.level if found else "warn"}
 
 
 @routes.post("/announcement", allow=pipeline.WRITE_ACCESS)
 @pipeline.form("Publish announcement", "Announcement published.", "text=Message, level")
-async def set_notice(call: Call) -> StreamResponse:
+async def set_announcement(call: Call) -> StreamResponse:
     """Publish an announcement to all pages and Hex clients."""
-    edit_forms.merge(call, _notice_fields(call))
+    edit_forms.merge(call, _announcement_fields(call))
     try:
         await call.hub.store.transact(
-            notices.put, call.origin, form_text(call, "text"), form_text(call, "level"), call.now
+            announcements.put,
+            call.origin,
+            form_text(call, "text"),
+            form_text(call, "level"),
+            call.now,
         )
     except Invalid as error:
-        return _notice(call, status=422, errors=error.errors)
+        return _announcement(call, status=422, errors=error.errors)
     return pages.redirect("/admin/announcement")
 
 
 @routes.post("/announcement/clear", allow=pipeline.WRITE_ACCESS)
 @pipeline.form("Remove announcement", "Announcement removed.")
-async def clear_notice(call: Call) -> StreamResponse:
+async def clear_announcement(call: Call) -> StreamResponse:
     """Remove the announcement."""
-    await call.hub.store.transact(notices.clear, call.origin, call.now)
+    await call.hub.store.transact(announcements.clear, call.origin, call.now)
     return pages.redirect("/admin/announcement")

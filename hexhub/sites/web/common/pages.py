@@ -20,7 +20,7 @@ from cluster import ClusterError
 from hexhub import __version__
 from hexhub.derived import time_slices
 from hexhub.domain.catalog import owners
-from hexhub.domain.operations import notices
+from hexhub.domain.operations import announcements
 from hexhub.errors import HubError
 from hexhub.formats.text.control_characters import for_markup
 from hexhub.http import disk_failures, responses, stale_permissions, stale_routes
@@ -236,13 +236,13 @@ def site_description(call: Call | None) -> str:
 
 
 def _notice(call: Call) -> str | None:
-    """Return the banner text: any degraded state of this node, then the operator's notice."""
+    """Return the banner text: any degraded state of this node, then the operator's announcement."""
     parts = [
         stale_permissions.warning_from_cookie(call),
         stale_permissions.READ_ONLY_NOTICE if call.hub.node.cut_off else None,
     ]
     with contextlib.suppress(ClusterError), call.hub.store.view() as view:
-        found = notices.current(view)
+        found = announcements.current(view)
         parts.append(found.text if found else None)
     return " ".join(part for part in parts if part) or None
 

@@ -15,7 +15,7 @@ from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import audit, scim_token
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import accounts
-from hexhub.domain.operations import networks, notices
+from hexhub.domain.operations import announcements, networks
 from hexhub.domain.sso import group_roles
 from hexhub.schema import (
     AcceptedAdvisory,
@@ -177,7 +177,7 @@ async def test_a_plain_transaction_waits_exactly_when_it_changes_access(node):
         (1, users.set_admin, "vera", True),
         (1, users.set_admin, "vera", False),
         (1, keys.grant, "org:acme", "<b>ci", {"domain": "api"}),
-        (0, notices.put, "Maintenance at noon", "warn"),
+        (0, announcements.put, "Maintenance at noon", "warn"),
         (0, users.enable, "vera"),
         (1, keys.withdraw, "org:acme", "<b>ci", {"domain": "api"}),
         (1, keys.revoke, "org:acme", "<b>ci"),

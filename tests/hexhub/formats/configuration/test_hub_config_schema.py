@@ -13,7 +13,7 @@ import yaml
 from hexhub.domain.accounts import memberships
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.lifecycle import retention
-from hexhub.domain.operations import notices
+from hexhub.domain.operations import announcements
 from hexhub.domain.trusted_publishing import ci_claims
 from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Malformed
@@ -80,7 +80,7 @@ def test_schema_enums_match_the_domain_values() -> None:
     assert words(hub_config_file.Releases) == retention.ONLY
     assert words(hub_config_file.SecretScan) == publishing_rules.SECRET_SCANS
     assert words(hub_config_file.IssuerKind) == ci_claims.KINDS
-    assert set(words(hub_config_file.Level)) == set(notices.LEVELS)
+    assert set(words(hub_config_file.Level)) == set(announcements.LEVELS)
 
 
 def test_the_schema_accepts_sizes_and_durations() -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.operations import notices
+from hexhub.domain.operations import announcements
 from hexhub.errors import Invalid
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, Response, TestHub
@@ -29,13 +29,13 @@ async def test_a_key_that_expires_within_a_week_gets_a_warning(hub: TestHub, mar
 
 async def test_every_response_has_the_notice_until_it_is_cleared(hub: TestHub) -> None:
     store, now = hub.hub.store, hub.hub.now()
-    await store.transact(notices.put, OPERATOR, "down at 18:00", "fatal", now)
+    await store.transact(announcements.put, OPERATOR, "down at 18:00", "fatal", now)
 
     for path in ("/api", "/api/packages", "/api/packages/nothing", "/api/users/me"):
         response = await hub.nobody.get(path)
         assert response.headers["X-Hex-Message"] == '"down at 18:00";level=fatal', path
 
-    await store.transact(notices.clear, OPERATOR, now)
+    await store.transact(announcements.clear, OPERATOR, now)
     assert "X-Hex-Message" not in (await hub.nobody.get("/api")).headers
 
 
@@ -43,7 +43,7 @@ async def test_every_response_has_the_notice_until_it_is_cleared(hub: TestHub) -
 @pytest.mark.parametrize("text", ["", None, 'say "x"', "two\nlines", "x" * 301, "käse", "a\\b"])
 async def test_a_notice_that_a_terminal_cannot_show_is_refused(hub: TestHub, text: object) -> None:
     with pytest.raises(Invalid):
-        await hub.hub.store.transact(notices.put, OPERATOR, text, "warn", hub.hub.now())
+        await hub.hub.store.transact(announcements.put, OPERATOR, text, "warn", hub.hub.now())
 
 
 PASSWORD = "a good password"
@@ -103,7 +103,7 @@ async def test_notices_and_expiry_warnings_override_deprecation_warnings(
     expiring = await soon.get("/api/users/mara/test")
     assert "expires on" in expiring.headers["X-Hex-Message"]
 
-    await hub.hub.store.transact(notices.put, OPERATOR, "down", "fatal", hub.hub.now())
+    await hub.hub.store.transact(announcements.put, OPERATOR, "down", "fatal", hub.hub.now())
     noticed = await mara.get("/api/users/mara/test")
     assert noticed.headers["X-Hex-Message"] == '"down";level=fatal'
 

@@ -1,4 +1,4 @@
-"""The operator's notice, which Hex clients print from the `x-hex-message` header."""
+"""The operator's announcement, which Hex clients print from the `x-hex-message` header."""
 
 from __future__ import annotations
 
@@ -12,27 +12,29 @@ from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid
 from hexhub.schema import Key, Setting
 
-NOTICE = "notice"
+SETTING = "notice"
 LEVELS = ("warn", "fatal")
 TEXT_LENGTH_MAX = 300
 EXPIRES_SOON = timedelta(days=7)
 
 
-class Notice(msgspec.Struct, frozen=True):
+class Announcement(msgspec.Struct, frozen=True):
     """A text and its level: `warn` or `fatal`."""
 
     text: str
     level: str
 
 
-def current(view: View) -> Notice | None:
-    """Return the active notice, or None."""
-    stored = settings.get(view, NOTICE)
-    return msgspec.json.decode(stored, type=Notice) if stored else None
+def current(view: View) -> Announcement | None:
+    """Return the active announcement, or None."""
+    stored = settings.get(view, SETTING)
+    return msgspec.json.decode(stored, type=Announcement) if stored else None
 
 
-def put(tx: Transaction, origin: Origin, text: object, level: object, now: datetime) -> Notice:
-    """Set the notice. Raises Invalid: only plain ASCII without quotes is printed completely."""
+def put(
+    tx: Transaction, origin: Origin, text: object, level: object, now: datetime
+) -> Announcement:
+    """Set the announcement. Raises Invalid: only plain ASCII without quotes is printed completely."""
     problem = validation.text(text)
     if problem is None and len(str(text)) > TEXT_LENGTH_MAX:
         problem = f"should be at most {TEXT_LENGTH_MAX} character(s)"
@@ -43,15 +45,15 @@ def put(tx: Transaction, origin: Origin, text: object, level: object, now: datet
     validation.check({"text": problem})
     if level not in LEVELS:
         raise Invalid({"level": "is invalid"})
-    notice = Notice(str(text), str(level))
-    tx.put(Setting(name=NOTICE, value=msgspec.json.encode(notice)))
-    audit.record(tx, origin, "notice.set", {"text": notice.text, "level": notice.level}, now)
-    return notice
+    new = Announcement(str(text), str(level))
+    tx.put(Setting(name=SETTING, value=msgspec.json.encode(new)))
+    audit.record(tx, origin, "notice.set", {"text": new.text, "level": new.level}, now)
+    return new
 
 
 def clear(tx: Transaction, origin: Origin, now: datetime) -> None:
-    """Remove the notice."""
-    setting = tx.get(Setting, NOTICE)
+    """Remove the announcement."""
+    setting = tx.get(Setting, SETTING)
     if setting is not None:
         tx.delete(setting)
         audit.record(tx, origin, "notice.clear", {}, now)

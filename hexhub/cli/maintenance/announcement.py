@@ -10,11 +10,11 @@ from hexhub.cli.framework.targets import HUB_WIDE
 
 
 @click.group("announcement", cls=CommandGroup, target=HUB_WIDE)
-def notice() -> None:
+def announcement() -> None:
     """Manage the announcement that Hex clients display."""
 
 
-@notice.command("set")
+@announcement.command("set")
 @example("'Maintenance starts at 18:00 UTC'")
 @click.argument("text")
 @click.option(
@@ -26,13 +26,13 @@ def notice() -> None:
 )
 @as_json
 @click.pass_obj
-def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
+def set_announcement(options: Options, text: str, level: str, as_json: bool) -> None:
     """Set the announcement that is sent with API responses."""
     value = options.request("PUT", "/notice", body={"text": text, "level": level})
     show(value, as_json, f"Announcement set: {value['text']}")
 
 
-@notice.command("clear")
+@announcement.command("clear")
 @as_json
 @click.pass_obj
 def clear(options: Options, as_json: bool) -> None:
@@ -40,13 +40,13 @@ def clear(options: Options, as_json: bool) -> None:
     show(options.request("DELETE", "/notice"), as_json, "Announcement cleared")
 
 
-@notice.command("show")
+@announcement.command("show")
 @as_json
 @click.pass_obj
-def show_notice(options: Options, as_json: bool) -> None:
+def show_announcement(options: Options, as_json: bool) -> None:
     """Show the current announcement."""
     value = options.request("GET", "/notice")
     show(value, as_json, value["text"] or "no announcement is set")
 
 
-COMMANDS = (notice,)
+COMMANDS = (announcement,)
