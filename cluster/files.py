@@ -57,25 +57,30 @@ def is_read_only(path: Path) -> bool:
 
 
 @contextmanager
-def replacing(target: Path, temporary: Path, mode: int = 0o600) -> Iterator[BinaryIO]:
-    """Yield the new file `temporary`, which durably replaces `target` if the block succeeds."""
+def replacing(
+    target: Path, temporary: Path, mode: int = 0o600, *, is_durable: bool = True
+) -> Iterator[BinaryIO]:
+    """Yield the new file `temporary`, which atomically replaces `target` if the block succeeds."""
     try:
         with open(temporary, "xb", opener=partial(os.open, mode=mode)) as file:
             yield file
             file.flush()
-            os.fsync(file.fileno())
-        rename_durably(temporary, target)
+            if is_durable:
+                os.fsync(file.fileno())
+        os.replace(temporary, target)
+        if is_durable:
+            sync_directory_if_possible(target.parent)
     except BaseException:
         with suppress(OSError):
             temporary.unlink()
         raise
 
 
-def replace_file(path: Path, content: bytes) -> None:
-    """Replace a file atomically and durably."""
+def replace_file(path: Path, content: bytes, *, is_durable: bool = True) -> None:
+    """Replace a file atomically. Only a file that can be rebuilt may omit durability."""
     temporary = path.with_name(path.name + ".tmp")
     temporary.unlink(missing_ok=True)  # left by a crash
-    with replacing(path, temporary, 0o666) as file:
+    with replacing(path, temporary, 0o666, is_durable=is_durable) as file:
         file.write(content)
 
 

@@ -49,9 +49,8 @@ from hexhub.runtime.telemetry import logs
 from hexhub.sites import operator as operator_site
 from hexhub.storage.disk import data_directory
 
-DRAIN_S = 30.0
-"""Upper bound for a whole shutdown. Supervisors are configured to wait slightly longer."""
 IN_FLIGHT_S = 20.0
+"""With the other waits of a shutdown, this must fit within the supervisors' stop timeouts."""
 COMMANDS_S = 3.0
 CUT_OFF_S = 1.0
 """aiohttp's shutdown timeout. It applies twice: before and after a handler is canceled."""
@@ -71,7 +70,7 @@ async def serve(
     log: structlog.typing.FilteringBoundLogger,
     again: Callable[[], Config] | None = None,
 ) -> None:
-    """Run a node until SIGTERM or SIGINT, then drain for up to 30 s.
+    """Run a node until SIGTERM or SIGINT, then drain its requests.
 
     `again` rereads the settings, on SIGHUP or an operator's reload command.
     """

@@ -8,7 +8,7 @@ than wrappers, so that all other code sees the backend that STORAGE_TYPE selects
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Protocol
+from typing import Protocol, cast
 
 from hexhub.errors import NotFound, Unavailable
 from hexhub.runtime.task_runner import for_each
@@ -45,10 +45,33 @@ class Policy(Protocol):
         ...
 
 
-class MemberBucket(S3Storage):
-    """A member's bucket. It has no policy while it is the second storage."""
+class _Member:
+    """The rules of both backends. A backend has no policy while it is the second storage."""
 
     policy: Policy | None = None
+
+    async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
+        """Collect garbage. Raises DeletionRefused during a migration."""
+        if self.policy is not None:
+            self.policy.before_sweep()
+        return await cast(Storage, super()).sweep(keep, older_than_s=older_than_s, applied=applied)
+
+    async def erase(self, checksum: bytes) -> None:
+        """Erase an object, during a migration also from the second storage."""
+        try:
+            await cast(Storage, super()).erase(checksum)
+        finally:
+            if self.policy is not None:
+                await self.policy.erase_second(checksum)
+
+    async def writable(self) -> bool:
+        """Whether every storage that a write needs accepts it."""
+        is_writable = await cast(Storage, super()).writable()
+        return is_writable and (not self.policy or await self.policy.second_writable())
+
+
+class MemberBucket(_Member, S3Storage):
+    """A member's bucket."""
 
     async def put(self, spooled: Spooled) -> None:
         """Upload an object. During a migration, also store it on a majority of voters."""
@@ -73,24 +96,6 @@ class MemberBucket(S3Storage):
                 raise
         return await super().open(checksum)
 
-    async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
-        """Collect garbage. Raises DeletionRefused during a migration."""
-        if self.policy is not None:
-            self.policy.before_sweep()
-        return await super().sweep(keep, older_than_s=older_than_s, applied=applied)
-
-    async def erase(self, checksum: bytes) -> None:
-        """Delete an object from the bucket, and during a migration from this node's disk."""
-        try:
-            await super().erase(checksum)
-        finally:
-            if self.policy is not None:
-                await self.policy.erase_second(checksum)
-
-    async def writable(self) -> bool:
-        """Whether every storage that a write needs accepts it."""
-        return await super().writable() and (not self.policy or await self.policy.second_writable())
-
     async def write_member_marker(self, name: str) -> None:
         """Create a marker for other members to read. Raises Unavailable."""
         await self.connection.write_key(self._member_key(name), name.encode())
@@ -107,10 +112,8 @@ class MemberBucket(S3Storage):
         return self._key_of(f"{MEMBER_MARKERS}/{name}")
 
 
-class MemberDisk(PeerStorage):
-    """A member's replicated local storage. It has no policy while it is the second storage."""
-
-    policy: Policy | None = None
+class MemberDisk(_Member, PeerStorage):
+    """A member's replicated local storage."""
 
     async def put(self, spooled: Spooled) -> None:
         """Store an object on a majority of voters, and during a migration in the bucket."""
@@ -149,21 +152,3 @@ class MemberDisk(PeerStorage):
             if not (self.policy and await self.policy.read_second(checksum, self._store_for_read)):
                 raise
         return await super().open(checksum)
-
-    async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
-        """Collect garbage. Raises DeletionRefused during a migration."""
-        if self.policy is not None:
-            self.policy.before_sweep()
-        return await super().sweep(keep, older_than_s=older_than_s, applied=applied)
-
-    async def erase(self, checksum: bytes) -> None:
-        """Erase this node's copy, and during a migration the bucket's."""
-        try:
-            await super().erase(checksum)
-        finally:
-            if self.policy is not None:
-                await self.policy.erase_second(checksum)
-
-    async def writable(self) -> bool:
-        """Whether every storage that a write needs accepts it."""
-        return await super().writable() and (not self.policy or await self.policy.second_writable())

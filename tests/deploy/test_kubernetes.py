@@ -17,6 +17,7 @@ from hexhub.config import check_listening, describe, load
 from hexhub.formats.configuration import mail_server
 from hexhub.node import app, serving
 from hexhub.node.wiring import components
+from hexhub.timings import Timings
 from tests.programs import require
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -130,7 +131,14 @@ def test_probes_request_existing_routes() -> None:
 def test_draining_fits_within_the_termination_grace_period() -> None:
     (container,) = pod()["containers"]
     pause = int(container["lifecycle"]["preStop"]["exec"]["command"][1])
-    assert pause + serving.DRAIN_S <= pod()["terminationGracePeriodSeconds"]
+    waits = (
+        Timings().stop_drain_s,
+        serving.HAND_OVER_S,
+        serving.POLLS_MAX * serving.POLL_INTERVAL_S,
+        serving.GOODBYE_S + serving.IN_FLIGHT_S + 2 * serving.CUT_OFF_S,
+        serving.COMMANDS_S + 2 * serving.CUT_OFF_S,
+    )
+    assert pause + sum(waits) <= pod()["terminationGracePeriodSeconds"]
 
 
 def environment(tmp_path: Path) -> dict[str, str]:

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
-from cluster.files import sync_directory_if_possible
+from cluster.files import replacing, sync_directory_if_possible
 from hexhub.backup import PART, catalog
 from hexhub.backup.incremental.backend import BLOBS, INTENTS, TOMBSTONES, Backend, BlobKey
 from hexhub.backup.incremental.checksums import ChecksumSet
@@ -170,17 +170,8 @@ class BackupDirectory(Backend):
                 folder.mkdir(exist_ok=True, mode=0o700)
                 sync_directory_if_possible(folder.parent)
                 self._durable_folders.add(folder)
-        temporary = self._blobs / f"{secrets.token_hex(16)}{PART}"
-        try:
-            with open(temporary, "xb", opener=partial(os.open, mode=0o600)) as file:
-                shutil.copyfileobj(source, file, CHUNK)
-                file.flush()
-                os.fsync(file.fileno())
-            temporary.replace(path)
-        except OSError:
-            temporary.unlink(missing_ok=True)
-            raise
-        sync_directory_if_possible(path.parent)
+        with replacing(path, self._blobs / f"{secrets.token_hex(16)}{PART}") as file:
+            shutil.copyfileobj(source, file, CHUNK)
 
 
 class _FileBlob:

@@ -15,7 +15,7 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.files import used_bytes
+from cluster.files import replace_file, used_bytes
 from hexhub.clock import Clock
 from hexhub.errors import NotFound
 from hexhub.mirror.sources import git_program
@@ -189,8 +189,8 @@ def _move_pack(pack: Path, folder: Path, checksum: bytes) -> None:
 
 def _activate(folder: Path, row: SourceRepository, files: dict[str, bytes]) -> None:
     for name, content in files.items():
-        git_program.replace_file(folder / name, content)
-    git_program.replace_file(folder / "HEAD", f"ref: {row.head}\n".encode())
+        replace_file(folder / name, content, is_durable=False)
+    replace_file(folder / "HEAD", f"ref: {row.head}\n".encode(), is_durable=False)
     needed = {f"pack-{each.hex()}" for each in row.packs}
     for file in sorted(folder.glob("objects/pack/*")):
         if file.stem not in needed:

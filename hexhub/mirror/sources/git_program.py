@@ -13,6 +13,7 @@ from contextlib import ExitStack, aclosing, suppress
 from pathlib import Path
 from typing import IO
 
+from cluster.files import replace_file
 from hexhub.errors import BadUpstreamResponse, Unavailable
 
 PIECE = 256 * 1024
@@ -60,14 +61,7 @@ def create(folder: Path) -> None:
         (folder / name).mkdir(parents=True, exist_ok=True)
     for name, text in (("config", CONFIG), ("HEAD", "ref: refs/heads/main\n")):
         if not (folder / name).exists():
-            replace_file(folder / name, text.encode())
-
-
-def replace_file(path: Path, content: bytes) -> None:
-    """Replace a file that running git processes may be reading."""
-    partial = path.with_name(f"{path.name}.partial")
-    partial.write_bytes(content)
-    partial.replace(path)
+            replace_file(folder / name, text.encode(), is_durable=False)
 
 
 async def run(folder: Path, *arguments: str, stdin: bytes = b"") -> bytes:

@@ -20,6 +20,7 @@ from typing import NamedTuple
 
 import msgspec.msgpack
 
+from cluster.files import replacing
 from hexhub.errors import Malformed
 
 MAGIC = b"hexhub-pack-2\n"
@@ -114,15 +115,11 @@ class Pack:
     def save(self, path: Path) -> Pack:
         """Write the pack atomically, and return it as a file. Raises OSError."""
         unfinished = path.with_suffix(f".{os.urandom(6).hex()}.partial")
-        try:
-            with unfinished.open("wb") as file:
-                for start in range(0, self.size, WRITE_SIZE):
-                    file.write(self._pread(WRITE_SIZE, start))
-            pack = self.open(unfinished)  # an eviction may delete `path` immediately
-            unfinished.replace(path)
-        finally:
-            unfinished.unlink(missing_ok=True)
-        return pack
+        with replacing(path, unfinished, 0o666, is_durable=False) as file:
+            for start in range(0, self.size, WRITE_SIZE):
+                file.write(self._pread(WRITE_SIZE, start))
+            file.flush()
+            return self.open(unfinished)  # an eviction may delete `path` immediately
 
     def find(self, path: str) -> PackedFile | None:
         """The file at a path, following links."""
