@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime
 from typing import Any
 
 import click
@@ -14,6 +13,7 @@ from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.framework.targets import HUB_WIDE, ONE_NODE
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.formats.text.times import format_time
 from hexhub.monitoring.findings.sso import GAPS
 
 BULK_TIMEOUT_S = 600.0
@@ -199,7 +199,7 @@ def require(options: Options, duration: str, as_json: bool) -> None:
     value = options.request("POST", "/sso/require", body={"duration": duration})
     text = _describe_requirement(value["requirement"])
     if start := value["enforced_from"]:
-        text += f"\nNo account is blocked before {_format_time(start)}. "
+        text += f"\nNo account is blocked before {format_time(start)}. "
         text += with_hub("`hexhub sso status` lists those that need a sign-in.")
     show(value, as_json, text)
 
@@ -208,10 +208,6 @@ def _describe_requirement(duration: str) -> str:
     if duration == "off":
         return "The SSO requirement is off."
     return f"Personal credentials need an SSO confirmation within the last {duration}."
-
-
-def _format_time(text: str) -> str:
-    return f"{datetime.fromisoformat(text):%Y-%m-%d %H:%M} UTC"
 
 
 @sso.command("exempt")
@@ -264,7 +260,7 @@ def _format_block(account: Any) -> str:
     if account["blocked_at"] is None:
         return "no"
     state = "blocked since" if account["is_blocked"] else "from"
-    return f"{state} {_format_time(account['blocked_at'])}"
+    return f"{state} {format_time(account['blocked_at'])}"
 
 
 ACCOUNT_LISTS = {

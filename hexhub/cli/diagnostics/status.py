@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime
 
 import click
 
@@ -15,6 +14,7 @@ from hexhub.cli.framework.groups import Command
 from hexhub.cli.framework.node import Failed, Options, as_json, show
 from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.formats.text.byte_counts import size
+from hexhub.formats.text.times import format_time
 from hexhub.health.service_state import ServiceState
 from hexhub.monitoring.findings import backups, conditions
 from hexhub.monitoring.findings.cluster import describe_cluster
@@ -84,7 +84,7 @@ def _describe_mirror(options: Options, found: Sequence[conditions.Condition]) ->
         )
     last = []
     if until := upstream.get("transparent_until"):
-        since = f"{datetime.fromisoformat(until):%Y-%m-%d %H:%M} UTC"
+        since = format_time(until)
         last.append(
             f"From {since}, Hex 2.8 and rebar3 3.28.1 fail on the transparent mirror; /repo works."
         )

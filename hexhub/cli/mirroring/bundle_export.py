@@ -46,6 +46,7 @@ from hexhub.cli.mirroring.mirror import (
 from hexhub.clock import SYSTEM_CLOCK
 from hexhub.formats.text.byte_counts import size as format_size
 from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import format_time
 from hexhub.schema import PUBLIC
 
 IN_MEMORY_MAX = 1024 * 1024
@@ -393,7 +394,7 @@ def _records(options: Options, query: Mapping[str, str], kind: str) -> Any:
 
 
 def _describe_stale(stale: list[dict[str, Any]]) -> str:
-    rows = [(row["path"], row["checked_at"][:16], row["reason"]) for row in stale]
+    rows = [(row["path"], format_time(row["checked_at"]), row["reason"]) for row in stale]
     table = format_table(rows, ("STALE FILE", "LAST VALIDATED", "REASON"))
     return f"{table}\n\n{pluralize(len(stale), 'file')} may lack recent advisories, retirements and removals"
 

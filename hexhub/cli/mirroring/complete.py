@@ -16,6 +16,7 @@ from hexhub.cli.framework.node import Failed, Options, as_json, format_table, sh
 from hexhub.cli.mirroring.mirror import mirror
 from hexhub.formats.text.byte_counts import size
 from hexhub.formats.text.remaining_work import describe_remaining
+from hexhub.formats.text.times import format_time
 
 PATH = "/mirror/complete"
 POLL_EVERY_S = 1.0
@@ -78,7 +79,7 @@ def list_exceptions(options: Options, as_json: bool) -> None:
     An offline hub that imports transfers lists its gaps, and the exporting hub's exceptions.
     """
     value = options.request("GET", f"{PATH}/exceptions")
-    rows = [(each["path"], each["reason"], (each["retry_at"] or "")[:16]) for each in value]
+    rows = [(each["path"], each["reason"], format_time(each["retry_at"])) for each in value]
     table = format_table(rows, ("FILE", "REASON", "NEXT ATTEMPT"))
     show(value, as_json, table if rows else "no exceptions")
 

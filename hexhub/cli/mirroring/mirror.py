@@ -35,6 +35,7 @@ from hexhub.formats.text.byte_counts import size as format_size
 from hexhub.formats.text.eviction_warnings import describe_obstacle
 from hexhub.formats.text.plurals import pluralize
 from hexhub.formats.text.request_results import REQUEST_RESULTS
+from hexhub.formats.text.times import format_time
 from hexhub.schema import PUBLIC
 
 CONCURRENCY = 8
@@ -469,7 +470,7 @@ def _list_files(options: Options, query: dict[str, str], *, unrequested: bool) -
 
 
 def _last_use(*rows: dict[str, Any]) -> str:
-    times = (str(row["used_at"])[:16] for row in rows if not row.get("unrequested"))
+    times = (format_time(row["used_at"]) for row in rows if not row.get("unrequested"))
     return max(times, default="never")
 
 
@@ -519,9 +520,9 @@ def mirror_show(
         (
             row["path"],
             format_size(row["size"]),
-            row["fetched_at"][:16],
+            format_time(row["fetched_at"]),
             _last_use(row),
-            (row.get("removed_at") or "")[:16],
+            format_time(row.get("removed_at")),
         )
         for row in value
     ]

@@ -10,6 +10,7 @@ from hexhub.cli.framework.node import Options, as_json, format_table, show
 from hexhub.cli.mirroring.mirror import mirror
 from hexhub.cli.mirroring.source_requests import request
 from hexhub.formats.text.byte_counts import size as format_size
+from hexhub.formats.text.times import format_time
 
 
 @mirror.group("source", cls=CommandGroup)
@@ -36,7 +37,7 @@ def list_sources(options: Options, cached: bool, as_json: bool) -> None:
     """List the allowed sources."""
     if not cached:
         value = request(options, "GET")["sources"]
-        rows = [(row["url"], row["created_at"][:16]) for row in value]
+        rows = [(row["url"], format_time(row["created_at"])) for row in value]
         show(value, as_json, format_table(rows, ("SOURCE", "ADDED")))
         return
     value = request(options, "GET", "/content")

@@ -12,6 +12,7 @@ from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.packages.package import package
 from hexhub.cli.remote import job_polling
+from hexhub.formats.text.times import format_time
 
 DEFAULT = "default"
 
@@ -153,7 +154,7 @@ def staged(options: Options, repository: str | None, as_json: bool) -> None:
             row["version"] + (" (docs only)" if row.get("docs_only") else ""),
             row["publisher"] or "",
             f"{len(row['approvals'])} of {row['needed']}",
-            row["staged_at"][:16],
+            format_time(row["staged_at"]),
         )
         for row in value
     ]

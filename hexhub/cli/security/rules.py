@@ -31,6 +31,7 @@ from hexhub.formats.configuration.rule_names import (
 from hexhub.formats.dependencies import lockfile
 from hexhub.formats.text.control_characters import for_terminal
 from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import format_time
 
 
 @click.group("rules", cls=CommandGroup, target=HUB_WIDE)
@@ -57,7 +58,7 @@ def rules_list(options: Options, repository: str | None, as_json: bool) -> None:
         value = organization_rules.resend(options, error, repository)
     value = [row for row in value if repository in (None, row["repository"])]
     rows: list[tuple[str, ...]] = [
-        (row["repository"], display_name(row["id"]), _value(row), row["created_at"][:16])
+        (row["repository"], display_name(row["id"]), _value(row), format_time(row["created_at"]))
         for row in value
     ]
     titles: tuple[str, ...] = ("REPOSITORY", "RULE", "VALUE", "SINCE")

@@ -14,6 +14,7 @@ from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.framework.targets import HUB_WIDE
 from hexhub.errors import Malformed
+from hexhub.formats.text.times import format_time
 
 
 @click.group("signing-key", cls=CommandGroup, target=HUB_WIDE)
@@ -34,8 +35,8 @@ def list_keys(options: Options, as_json: bool) -> None:
         (
             key["fingerprint"],
             "retired" if key["retired_at"] else "current",
-            _time(key["activated_at"]),
-            _time(key["retired_at"]),
+            format_time(key["activated_at"]) or "-",
+            format_time(key["retired_at"]) or "-",
         )
         for key in keys
     ]
@@ -144,10 +145,6 @@ def _format_steps(steps: dict[str, Any]) -> str:
             "Also replace the old fingerprint in CI workflows, Dockerfiles and dependabot.yml.",
         )
     )
-
-
-def _time(timestamp: str | None) -> str:
-    return f"{timestamp[:16].replace('T', ' ')} UTC" if timestamp else "-"
 
 
 COMMANDS = (signing_key,)

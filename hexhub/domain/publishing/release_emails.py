@@ -12,6 +12,7 @@ from hexhub.domain.accounts import viewers
 from hexhub.domain.catalog import packages, publishing_rules, resolver
 from hexhub.domain.core import mail_queue
 from hexhub.domain.core.actors import Actor
+from hexhub.formats.text.times import format_time
 from hexhub.schema import PUBLIC, Package, ProjectLock, ProjectRelease, Release
 
 TEMPLATE = "release_published"
@@ -39,17 +40,13 @@ def announce_revert(
     tx: Transaction, actor: Actor, package: Package, release: Release, now: datetime
 ) -> None:
     """Queue the email about a revert. Call it while the release and its owners still exist."""
-    values = {"publisher": actor.name or "", "reverted_at": _format_time(now)}
+    values = {"publisher": actor.name or "", "reverted_at": format_time(now)}
     _queue_with_pins(tx, package, release, values | _identify(release), now)
 
 
 def replacement_date(release: Release, now: datetime) -> str:
     """Format the time for an email if the upload at `now` replaced a tarball; otherwise empty."""
-    return _format_time(now) if release.replaced_at == now else ""
-
-
-def _format_time(now: datetime) -> str:
-    return f"{now:%Y-%m-%d %H:%M} UTC"
+    return format_time(now) if release.replaced_at == now else ""
 
 
 def _identify(release: Release) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Parses ISO 8601 times, and describes durations."""
+"""Parses ISO 8601 times, and formats times and durations for users."""
 
 from __future__ import annotations
 
@@ -14,6 +14,11 @@ def parse_utc(text: str) -> datetime:
         return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
     except OverflowError:
         raise ValueError("the year is out of range") from None
+
+
+def format_time(moment: datetime | str | None) -> str:
+    """Format a time or its ISO 8601 text as `2027-01-03 09:41 UTC`. None gives an empty string."""
+    return f"{parse_utc(str(moment)):%Y-%m-%d %H:%M} UTC" if moment else ""
 
 
 def describe_duration(seconds: int) -> str:

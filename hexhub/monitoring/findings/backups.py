@@ -7,6 +7,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
+from hexhub.formats.text.times import format_time
 from hexhub.monitoring.findings.finding import Finding
 
 ABOUT = "latest backup"
@@ -42,7 +43,7 @@ def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
         yield replace(NEEDS_PASSPHRASE, message=message, fix="hexhub backup run")
     if problem := status["problem"] or latest.get("error"):
         if backup:
-            at = f"{datetime.fromisoformat(backup['at']):%Y-%m-%d %H:%M} UTC"
+            at = format_time(backup["at"])
             problem += f" (last complete backup: {backup['problem'] or at})"
         yield Finding(ABOUT, "bad", problem, status.get("command") or RUN)
         return
@@ -88,6 +89,6 @@ def check_backups(status: dict[str, Any], now: datetime) -> Iterator[Finding]:
     if newest is None:
         yield Finding(ABOUT, "note", f"none yet in {status['location']}", "hexhub backup run")
     elif now - newest > limit:
-        yield Finding(ABOUT, "bad", f"overdue: created {newest:%Y-%m-%d %H:%M} UTC", RUN)
+        yield Finding(ABOUT, "bad", f"overdue: created {format_time(newest)}", RUN)
     else:
-        yield Finding(ABOUT, "ok", f"created {newest:%Y-%m-%d %H:%M} UTC {place}")
+        yield Finding(ABOUT, "ok", f"created {format_time(newest)} {place}")

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import format_time
 from hexhub.monitoring.findings.finding import Finding, unchecked
 from hexhub.schema import PUBLIC
 
@@ -49,15 +50,15 @@ def check_rejected_files(rows: list[dict[str, Any]]) -> Iterator[Finding]:
     rows = [row for row in rows if not row.get("signature_failure")]  # `check_trust` has those
     for row in rows[:SHOWN_MAX]:
         message = (
-            f"{row['path']} of {row['upstream']} has been rejected since {row['since'][:16]}: "
+            f"{row['path']} of {row['upstream']} has been rejected since {format_time(row['since'])}: "
             f"{row['reason']}"
         )
         fix = "check the upstream's public key, and any proxy that changes its files"
         if row["accepted_at"]:
             upstream = "" if row["upstream"] == PUBLIC else f" --upstream {row['upstream']}"
             fix = (
-                f"purge any caching proxy. The hub accepts the file at {row['accepted_at'][:16]} "
-                f"UTC, or immediately after hexhub mirror evict --path {row['path']}{upstream}"
+                f"purge any caching proxy. The hub accepts the file at {format_time(row['accepted_at'])}, "
+                f"or immediately after hexhub mirror evict --path {row['path']}{upstream}"
             )
         yield Finding("mirror", "bad", message, fix)
     if more := len(rows[SHOWN_MAX:]):
@@ -107,14 +108,14 @@ def check_git(status: dict[str, Any]) -> Iterator[Finding]:
 def check_read_ahead(suspension: dict[str, Any]) -> Iterator[Finding]:
     """Report a suspension that has lasted a day, and the packages that stay behind the upstream."""
     if since := suspension["since"]:
-        message = f"suspended since {since[:16]}: {suspension['reason']}"
+        message = f"suspended since {format_time(since)}: {suspension['reason']}"
         yield Finding("read-ahead", "note", message, "fix that cause; read-ahead then catches up")
     rows = suspension.get("lagging", [])
     finding = partial(Finding, "read-ahead", "note", cause="lag")
     for row in rows[:SHOWN_MAX]:
-        retry = f"at {row['retry_at'][:16]} UTC" if row["retry_at"] else "after the next poll"
+        retry = f"at {format_time(row['retry_at'])}" if row["retry_at"] else "after the next poll"
         message = (
-            f"{row['package']} has been behind the upstream since {row['since'][:16]} UTC "
+            f"{row['package']} has been behind the upstream since {format_time(row['since'])} "
             f"({row['path']}: {row['reason']}); the next attempt is {retry}"
         )
         fix = f"check the upstream and any proxy. To retry now: hexhub mirror add {row['package']}"
@@ -143,12 +144,12 @@ def _describe_outage(status: dict[str, Any]) -> str:
     """State what the complete mirror serves without its upstream."""
     if not status["stored"]:
         return ""
-    as_of, files = str(status["complete_at"] or "")[:16].replace("T", " "), status["files"]
+    as_of, files = format_time(status["complete_at"]), status["files"]
     share = "all" if status["stored"] == files else f"{status['stored']:,} of the"
     since = ", and was complete as of" if share == "all" else ". It was last complete on"
     return (
         f"The complete mirror holds {share} {files:,} files that the upstream listed"
-        + (f"{since} {as_of} UTC." if as_of else ".")
+        + (f"{since} {as_of}." if as_of else ".")
         + " Newer releases, and documentation that is not cached, are unavailable."
     )
 

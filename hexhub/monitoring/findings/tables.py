@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime
 from typing import Any
 
+from hexhub.formats.text.times import format_time
 from hexhub.monitoring.findings.finding import Finding
 
 MANUAL = "docs/operations/storage-verification.md#check-the-database-tables-for-corruption"
@@ -53,8 +53,8 @@ def describe_comparison(value: dict[str, Any]) -> Finding:
         listed = ", ".join(f"{name} ({why})" for name, why in missing.items())
         problem = "not compared yet"
         if value["checked_at"]:
-            at = datetime.fromisoformat(value["checked_at"])
-            problem = f"not compared in the last check, at {at:%Y-%m-%d %H:%M} UTC: {listed}"
+            at = format_time(value["checked_at"])
+            problem = f"not compared in the last check, at {at}: {listed}"
         fix = "for a current result, run `hexhub tables check` while all members are up"
         return Finding("tables", "note", problem, fix, cause="unverified")
     result = "intact" if value["comparison"] == "single" else "equal on all members"

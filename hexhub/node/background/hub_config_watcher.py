@@ -15,6 +15,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import applied_files, batches
 from hexhub.errors import Errors, HubError, Invalid, Malformed, MemberTooOld, StateConflict
 from hexhub.formats.configuration.hub_config_file import HubFile
+from hexhub.formats.text.times import format_time
 from hexhub.health import membership
 from hexhub.hub import Hub
 from hexhub.runtime.task_runner import Task
@@ -146,7 +147,7 @@ def _state_of(view: View, file: AppliedFile) -> tuple[str, str]:
     """Return the state and level of the latest content."""
     job = file.unfinished_job
     if job is None:
-        return f"applied {file.applied_at:%Y-%m-%d %H:%M} by {file.node}", "ok"
+        return f"applied {format_time(file.applied_at)} by {file.node}", "ok"
     if job == batches.running_job(view):
         return f"being applied by job {job}", "note"
     return (
