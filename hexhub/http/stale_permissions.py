@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 from cluster import Node
 from hexhub.domain.auth import oauth_clients, revocations
+from hexhub.formats.text.times import format_time
 from hexhub.http import stale_routes
 from hexhub.http.call import Call
 
@@ -98,7 +99,7 @@ def _text(until: dict[str, int]) -> str:
         )
     # Rounded up to the minute, because the time is an upper bound.
     members = ", ".join(
-        f"{name} (until {datetime.fromtimestamp(end + 59, UTC):%Y-%m-%d %H:%M} UTC at the latest)"
+        f"{name} (until {format_time(datetime.fromtimestamp(end + 59, UTC))} at the latest)"
         for name, end in until.items()
     )
     return f"Saved, but these unreachable nodes may still apply the old permissions: {members}"

@@ -22,6 +22,7 @@ from hexhub.domain.core import audit, audit_params, change_notices, mail_queue, 
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.change_notices import ChangeNotice, NoticeKind
 from hexhub.errors import Invalid, NotFound
+from hexhub.formats.text.times import format_time
 from hexhub.schema import Account, Key, KeyUse, Permission
 
 NAME_SIZE_MAX = 255
@@ -97,7 +98,7 @@ def _limit_expiry(
         return requested
     if source.revoke_at is None or (requested is not None and requested <= source.revoke_at):
         return requested
-    text = f"The new key expires at {source.revoke_at:%Y-%m-%d %H:%M} UTC, like the key that created it."
+    text = f"The new key expires at {format_time(source.revoke_at)}, like the key that created it."
     step = "For a later expiry, create the key on the website."
     change_notices.add(tx, ChangeNotice(NoticeKind.LIMITED_EXPIRY, text, step))
     return source.revoke_at

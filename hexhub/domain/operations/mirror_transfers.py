@@ -14,6 +14,7 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin
 from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import format_time
 from hexhub.schema import AbsentFile, MirrorTransfer
 
 PATH_LENGTH_MAX = 400
@@ -34,7 +35,7 @@ class TransferState:
         """Return one sentence without its capital letter and period."""
         newest, days = self.newest, max(0, (now - self.newest.created_at).days)
         age = f"{pluralize(days, 'day')} old" if days else "less than a day old"
-        text = f"{newest.name} of {newest.created_at:%Y-%m-%d %H:%M} UTC, {age}"
+        text = f"{newest.name} of {format_time(newest.created_at)}, {age}"
         if self.missing:
             text += f"; skipped or imported only in part: {', '.join(self.missing)}"
         return text

@@ -11,6 +11,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.accounts import users
 from hexhub.domain.core import events, mail_queue, settings
+from hexhub.formats.text.times import format_time
 from hexhub.schema import Mail, Setting
 
 ALERTS, TEMPLATE = "problem_alerts", "hub_problem"
@@ -77,7 +78,7 @@ def close_alert(tx: Transaction, condition: str, now: datetime) -> None:
 
 def build_outage_emails(view: View, details: dict[str, str], now: datetime) -> list[Mail]:
     """Return the administrators' emails about an outage, without queuing them."""
-    values = details | {"event": OUTAGE, "time": f"{now:%Y-%m-%d %H:%M} UTC"}
+    values = details | {"event": OUTAGE, "time": format_time(now)}
     return [
         Mail(
             moment=now.isoformat(),
@@ -105,7 +106,7 @@ def _notify(tx: Transaction, alert: Alert, details: dict[str, str], now: datetim
         "title": problem.title,
         "effect": problem.effect,
         "members": ", ".join(problem.members) or "the whole hub",
-        "time": f"{now:%Y-%m-%d %H:%M} UTC",
+        "time": format_time(now),
     }
     recipients = (each.username for each in users.administrators(tx))
     mail_queue.queue_for_users(tx, recipients, TEMPLATE, values, now, about=[mail_queue.HUB])

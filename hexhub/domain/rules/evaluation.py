@@ -26,6 +26,7 @@ from hexhub.formats.repository.registry_values import (
     Severity,
 )
 from hexhub.formats.text.control_characters import without_controls
+from hexhub.formats.text.times import format_time
 from hexhub.schema import Rule
 
 
@@ -148,7 +149,7 @@ def _cooldown(rule: Rule, release: RegistryRelease, now: datetime) -> Verdict:
     if now >= until:
         return ALLOWED
     age = rule_names.format_age(rule.value)
-    why = f"it is less than {age} old; the cooldown lasts until {until:%Y-%m-%d %H:%M} UTC"
+    why = f"it is less than {age} old; the cooldown lasts until {format_time(until)}"
     return Verdict(True, rule, why, until)
 
 

@@ -18,6 +18,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.suspension_state import PROVIDER
 from hexhub.domain.operations import copied_hubs
 from hexhub.domain.sso import blocks
+from hexhub.formats.text.times import format_time
 from hexhub.schema import Account, Identity, RecheckFailure, User
 
 NO_CLAIM = "the provider omitted the groups claim"
@@ -131,7 +132,7 @@ def lapse(
     for session in sessions.live(tx, Account.format_user(row.username), now):
         if session.kind == sessions.BROWSER:
             sessions.terminate(tx, session)
-    until = f"before {now + grace:%Y-%m-%d %H:%M} UTC" if grace else "now"
+    until = f"before {format_time(now + grace)}" if grace else "now"
     values = {"username": row.username, "provider": provider, "until": until}
     mail_queue.queue_for_users(tx, [row.username], "sign_in_again", values, now)
 

@@ -10,6 +10,7 @@ from hexhub.domain.accounts import sso_confirmation
 from hexhub.domain.core import mail_queue
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.sso import requirement
+from hexhub.formats.text.times import format_time
 from hexhub.schema import SsoReminder, User
 
 NOTICE_MAX = timedelta(days=7)
@@ -41,6 +42,6 @@ def send(tx: Transaction, usernames: Sequence[str], now: datetime) -> int:
             tx.put(SsoReminder(username=username, deadline=deadline))
             is_linked = sso_confirmation.current_link(tx, username) is not None
             template = "sso_sign_in_required" if is_linked else "sso_link_required"
-            values = {"username": username, "until": f"{deadline:%Y-%m-%d %H:%M} UTC"}
+            values = {"username": username, "until": format_time(deadline)}
             mail_queue.queue_for_users(tx, [username], template, values, now)
     return done

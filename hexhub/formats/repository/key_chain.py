@@ -23,6 +23,7 @@ from hexhub.formats.crypto.checksum import sha256
 from hexhub.formats.packages.inflate import inflate
 from hexhub.formats.repository import envelope, registry_pb2 as pb
 from hexhub.formats.repository.resource_path import INTERMEDIATE_KEYS, SIGNING_KEYS
+from hexhub.formats.text.times import format_time
 
 Keys: TypeAlias = Mapping[str, ChainKey]
 """Keys by ID."""
@@ -244,9 +245,9 @@ def _check_expiry(found: KeyList, now: float | None, validity_max_s: int) -> Non
         return
     at = found.content.expires_at
     if at <= now:
-        raise found.error(Check.KEY_LIST_EXPIRED, f"expired at {format_time(at)}")
+        raise found.error(Check.KEY_LIST_EXPIRED, f"expired at {format_epoch(at)}")
     if at > now + validity_max_s:
-        problem = f"expires at {format_time(at)}, more than {validity_max_s // DAY_S} days ahead"
+        problem = f"expires at {format_epoch(at)}, more than {validity_max_s // DAY_S} days ahead"
         raise found.error(Check.KEY_LIST_EXPIRY_TOO_FAR, problem)
 
 
@@ -255,7 +256,7 @@ def require_usable(roots: Roots, lists: KeyLists, now: float | None) -> None:
     _check_version(lists.intermediate, roots.min_version, None)
     for each in (lists.intermediate, lists.signing):
         if now is not None and each.content.expires_at <= now:
-            problem = f"expired at {format_time(each.content.expires_at)}"
+            problem = f"expired at {format_epoch(each.content.expires_at)}"
             raise each.error(Check.KEY_LIST_EXPIRED, problem)
 
 
@@ -323,7 +324,7 @@ def verify_header(
 def require_fresh(freshness: Freshness, now: float) -> None:
     """Raise ChainError if a verified header has expired."""
     if freshness.expires_at <= now:
-        problem = f"the header {HEADER} expired at {format_time(freshness.expires_at)}"
+        problem = f"the header {HEADER} expired at {format_epoch(freshness.expires_at)}"
         raise ChainError(Check.FRESHNESS_EXPIRED, problem, [freshness.key_id])
 
 
@@ -347,6 +348,6 @@ def to_datetime(at: float) -> datetime:
     return datetime.fromtimestamp(min(max(at, 0), _LAST_TIME), UTC)
 
 
-def format_time(at: float) -> str:
+def format_epoch(at: float) -> str:
     """Format such a time for a message."""
-    return f"{to_datetime(at):%Y-%m-%d %H:%M} UTC"
+    return format_time(to_datetime(at))

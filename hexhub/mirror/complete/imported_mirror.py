@@ -14,6 +14,7 @@ from hexhub.domain.operations import mirror_transfers
 from hexhub.domain.operations.mirror_transfers import TransferState
 from hexhub.formats.repository.transfer_batch import OTHER_FILES, RANGE
 from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import format_time
 from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.file_cache import FileCache
 from hexhub.mirror.cache.offline_fill import OfflineFill
@@ -136,7 +137,7 @@ class ImportedMirror:
                 coverage.files,
                 (coverage.missing[e] for e in Cause),
             )
-            text += f"; complete as of {lists_at:%Y-%m-%d %H:%M} UTC"
+            text += f"; complete as of {format_time(lists_at)}"
             if count := unconfirmed + gaps + excluded:
                 text += f", except {pluralize(count, 'file')}"
                 text += f" ({pluralize(gaps, 'gap')})"

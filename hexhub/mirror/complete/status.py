@@ -10,6 +10,7 @@ from enum import StrEnum, auto
 from hexhub.formats.text import byte_counts
 from hexhub.formats.text.plurals import pluralize
 from hexhub.formats.text.remaining_work import describe_remaining
+from hexhub.formats.text.times import format_time
 
 RATE_PERIOD = timedelta(minutes=5)
 RATE_PERIOD_MIN = timedelta(seconds=3)
@@ -69,7 +70,7 @@ class Status:
             return f"{'cannot start' if self.needs_action else 'starting'}: {self.reason}"
         if self.state is State.COMPLETE:
             extent = "complete" if self.uncopied_files == 0 else "downloaded"
-            text = f"{extent} as of {self.complete_at:%Y-%m-%d %H:%M} UTC"
+            text = f"{extent} as of {format_time(self.complete_at)}"
             if count := self.failed + self.excluded:
                 text += f", except {pluralize(count, 'file')}"
         else:

@@ -11,8 +11,9 @@ from yarl import URL
 
 from hexhub.formats.configuration.upstream_options import VerifyMode
 from hexhub.formats.repository import key_chain
-from hexhub.formats.repository.key_chain import ChainError, format_time
+from hexhub.formats.repository.key_chain import ChainError, format_epoch
 from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import format_time
 from hexhub.mirror.cache.signature_failures import TOLERATED_FOR
 from hexhub.mirror.cache.totals import ENTRIES
 from hexhub.mirror.mirror import Mirror
@@ -85,7 +86,7 @@ def _check_failures(mirror: Mirror, failures: dict[str, datetime]) -> Iterator[T
     first = mirror.signature_failures.error(paths[0])
     yield TrustFinding(
         "bad" if mirror.now() - since >= TOLERATED_FOR else "note",
-        f"files of {mirror.upstream.name} have had a bad signature since {since:%Y-%m-%d %H:%M} UTC "
+        f"files of {mirror.upstream.name} have had a bad signature since {format_time(since)} "
         f"({_name_paths(paths)}), so new releases and advisories do not arrive"
         + (f" ({first.cause})" if first.cause else ""),
         first.next_step,
@@ -97,7 +98,9 @@ def _check_lists(
 ) -> Iterator[TrustFinding]:
     name, now, lists = mirror.upstream.name, mirror.now(), chain.lists
     if lists and (at := key_chain.roots_retire_at(chain.roots, lists)) is not None:
-        message = f"the root keys of {name} are retiring" + (f" at {format_time(at)}" if at else "")
+        message = f"the root keys of {name} are retiring" + (
+            f" at {format_epoch(at)}" if at else ""
+        )
         yield TrustFinding("note", message, f"upgrade HexHub, or set new root keys; see {MANUAL}")
     if mirror.upstream.settings.offline:  # it needs no current list
         return
@@ -112,7 +115,7 @@ def _check_lists(
     is_latest = chain.updated_at is not None and now - chain.updated_at < timedelta(days=1)
     if lists and is_latest and lists.expires_at < (now + EXPIRY_NOTED).timestamp():
         message = (
-            f"the key lists of {name} are valid only until {format_time(lists.expires_at)}; "
+            f"the key lists of {name} are valid only until {format_epoch(lists.expires_at)}; "
             "after that, the hub admits no new registry file"
         )
         yield TrustFinding("note", message, advice.CHECK_CLOCK)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hexhub.errors import HubError, SignatureFailure, Unreachable, Unverifiable
-from hexhub.formats.repository.key_chain import ChainError, Check, format_time
+from hexhub.formats.repository.key_chain import ChainError, Check, format_epoch
 from hexhub.runtime.retry_after import NO_AUTO_RETRY_S
 
 MANUAL = "docs/upstream-signing.md"
@@ -46,7 +46,7 @@ def next_step(error: ChainError) -> str:
 
 def describe(error: ChainError, now: float) -> str:
     """Add the local time, because a wrong clock fails several checks."""
-    return f"{error}; local time {format_time(now)}"
+    return f"{error}; local time {format_epoch(now)}"
 
 
 def describe_failure(error: ChainError, update_error: HubError | None, now: float) -> HubError:

@@ -15,6 +15,7 @@ from hexhub.domain.rules.release_rules import ALLOWED, Verdict
 from hexhub.errors import BadRequest, NotFound, RemovedUpstream, TooLarge
 from hexhub.formats.configuration.rule_names import cite
 from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import format_time
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.services.search import Query
@@ -138,7 +139,7 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     lines = [f"# {_name(repository, name)}", ""]
     lines += [" ".join((((best and best.meta) or shown.package.meta).description or "").split())]
     if best is not None and shown.ours and best.is_placeholder:
-        updated = f"Updated {best.updated_at:%Y-%m-%d %H:%M} UTC. Use search_docs and read_docs."
+        updated = f"Updated {format_time(best.updated_at)}. Use search_docs and read_docs."
         lines += ["", f"{DOCS_ONLY}. {updated if best.has_docs else 'None is uploaded yet.'}"]
     elif best is not None:
         (file, line), *others = await git_releases.install_snippets(call, best, available)
@@ -193,7 +194,7 @@ async def explain(call: Call, given: Mapping[str, str]) -> str:
     if verdict.rule is None:
         return f"{what} cannot be installed: {verdict.why}."
     rule = cite(verdict.rule.id, verdict.why)
-    until = f" It may be used from {verdict.until:%Y-%m-%d %H:%M} UTC on." if verdict.until else ""
+    until = f" It may be used from {format_time(verdict.until)} on." if verdict.until else ""
     return f"{what} is refused by the rule {rule}.{until}"
 
 

@@ -18,6 +18,7 @@ from hexhub.domain.core.typed_names import abbreviate
 from hexhub.domain.operations import backups
 from hexhub.errors import HubError, NotFound, Unavailable
 from hexhub.formats.text.plurals import pluralize
+from hexhub.formats.text.times import format_time
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -184,7 +185,7 @@ def verification_job(hub: Hub, schedule: Schedule, name: str) -> Work:
         return (
             f"Backup verified: {pluralize(checked.files, 'file')}, "
             f"{content}, {size(checked.size)}, "
-            f"as of {checked.header.created_at:%Y-%m-%d %H:%M} UTC, key {checked.header.fingerprint}. "
+            f"as of {format_time(checked.header.created_at)}, key {checked.header.fingerprint}. "
             + checked.header.describe_recovery()
         )
 

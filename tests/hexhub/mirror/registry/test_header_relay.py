@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from aiohttp.web import Response
 
-from hexhub.formats.repository.key_chain import format_time
+from hexhub.formats.repository.key_chain import format_epoch
 from scripts.signing_chain import HEADER
 from tests.hexhub.mirror.release_checks import NO_ROOTS, open_world, poll, settle
 from tests.hexhub.mirror.signing_checks import PINE, add_upstream, get, rewrite_rows, statuses
@@ -145,7 +145,7 @@ async def test_status_names_the_first_expiry_in_an_outage(world):
     world.upstream.enter(Phase.OUTAGE)
     await world.advance(minutes=5)
     await poll(node)
-    assert f"From {format_time(expiry(first))}, Hex 2.8" in (await node("status")).out
+    assert f"From {format_epoch(expiry(first))}, Hex 2.8" in (await node("status")).out
 
 
 @pytest.mark.parametrize("tier", ["signing", "freshness"])
