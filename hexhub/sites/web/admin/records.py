@@ -99,14 +99,9 @@ def _announcement_fields(call: Call) -> edit_forms.Fields:
 async def set_announcement(call: Call) -> StreamResponse:
     """Publish an announcement to all pages and Hex clients."""
     edit_forms.merge(call, _announcement_fields(call))
+    text, level = form_text(call, "text"), form_text(call, "level")
     try:
-        await call.hub.store.transact(
-            announcements.put,
-            call.origin,
-            form_text(call, "text"),
-            form_text(call, "level"),
-            call.now,
-        )
+        await call.hub.store.transact(announcements.put, call.origin, text, level, call.now)
     except Invalid as error:
         return _announcement(call, status=422, errors=error.errors)
     return pages.redirect("/admin/announcement")

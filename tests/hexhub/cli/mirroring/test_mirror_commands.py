@@ -75,7 +75,9 @@ async def test_repository_rules_are_added_listed_and_removed(mirror_site: Mirror
     await node("rules", "deny", "pine")
     listed = json.loads((await node("rules", "list", "--json")).out)
     assert [row["repository"] for row in listed] == ["acme"] * 5 + ["hexpm"]
-    assert "acme" in (await node("rules", "list")).out
+    table = (await node("rules", "list")).out
+    assert "acme" in table
+    assert listed[0]["created_at"][:16].replace("T", " ") + " UTC" in table
     assert (await node("rules", "deny", "x", "--repository", "nowhere")).code == NOT_FOUND
     assert (await node("rules", "remove", "deny core < 2.0.0")).code == NOT_FOUND
     gone = await node("rules", "remove", "deny core < 2.0.0", "--repository", "acme")
