@@ -6,10 +6,10 @@ import tarfile
 import pytest
 
 from hexhub.cli.mirroring.bundle import FORMAT, MANIFEST
+from scripts.signing_chain import root_settings
 from tests.ports import free_port
 from tests.support import generated_upstream, listed_files
 from tests.support.node import ROOT, RunningNode
-from tests.support.polling import until
 from tests.upgrade import released_cli, releases
 from tests.upgrade.saved_stores import unpack
 from tests.upgrade.write_complete_export import PACKAGES, archive_of
@@ -68,17 +68,15 @@ def test_format_3_of_0_12_0_is_imported_and_continued_in_format_4(tmp_path, is_n
         tmp_path / "upstream", PACKAGES, plain=True, has_rsa=True
     ) as upstream:
         (tmp_path / "upstream.pem").write_text(upstream.public_key)
-        node = RunningNode(tmp_path, upstream.settings, old if is_node_old else ROOT)
-
-        def is_current():
-            return node.operator("GET", "/mirror/complete")["stored"] == upstream.stats()["files"]
-
+        roots = root_settings(tmp_path / "upstream")  # 0.12.0 refuses these settings
+        settings = {name: text for name, text in upstream.settings.items() if name not in roots}
+        code, settings = (old, settings) if is_node_old else (ROOT, upstream.settings)
+        node = RunningNode(tmp_path, settings, code)
+        node.environment = {k: v for k, v in node.environment.items() if k not in roots}
         try:
             node.command("mirror", "complete", "on", "--wait")
             for week, code in enumerate((old, ROOT, old)):
-                upstream.publish(f"lib{week}")
-                until(is_current, "a poll")
-                since = ("--since", files[week - 1]) if week else ()
+                since = ("--since", files[week - 1], "--resend", f"lib{week}") if week else ()
                 done = released_cli.hexhub(code, node, "mirror", "export", files[week], *since)
                 assert done.code == 0, done
             expected = upstream.stats()["files"]
@@ -86,9 +84,11 @@ def test_format_3_of_0_12_0_is_imported_and_continued_in_format_4(tmp_path, is_n
             assert node.stop() == 0
     assert list(map(format_of, files)) == [3, 4, 4]
     (tmp_path / "offline").mkdir()
-    node = RunningNode(tmp_path / "offline", offline(tmp_path))
+    node = RunningNode(tmp_path / "offline", offline(tmp_path) | roots)
     try:
-        for file in files:
+        for week, file in enumerate(files):
+            if week:
+                node.command("mirror", "evict", "--yes", f"lib{week}")
             node.command("mirror", "import", file)
         report = listed_files.check(f"{node.url}/repo", node.public_key())
     finally:
