@@ -53,15 +53,15 @@ def lose_quorum(site, random):
 
 
 def stop_bucket(site, random):
-    """A replica has a cache, so it still serves the tarballs that it has served before."""
+    """A replica still serves the tarballs in its cache, but reports that downloads fail."""
     if site.settings["STORAGE_TYPE"] != "s3" or not all_running(site):
         return False
     with site.publisher.paused():
-        name = site.publish_unread()
-        for each in site.replicas:
-            assert each.status(tarball_path(name), site.key) == 200
+        cached, name = tarball_path(site.publish_unread()), site.publish_unread()
+        assert all(each.status(cached, site.key) == 200 for each in site.replicas)
         site.bucket.stop()
-    site.check_answers(download=False, publish=False, replicas=(True, False), release=name)
+    site.check_answers(download=False, publish=False, release=name)
+    assert all(each.status(cached, site.key) == 200 for each in site.replicas)
     site.bucket.start()
     return True
 
