@@ -8,6 +8,7 @@ from hexhub.cli.accounts.members import role_option
 from hexhub.cli.accounts.org import org
 from hexhub.cli.framework.groups import example
 from hexhub.cli.framework.node import Options, as_json, format_table, quote_segment, show
+from hexhub.formats.text.times import format_time
 
 
 @org.group("invitation")
@@ -39,7 +40,7 @@ def send(options: Options, organization: str, email: str, role: str, as_json: bo
 def list_invitations(options: Options, organization: str, as_json: bool) -> None:
     """List pending invitations."""
     value = options.request("GET", f"/orgs/{quote_segment(organization)}/invitations")
-    rows = [(row["email"], row["role"], row["expires_at"]) for row in value]
+    rows = [(row["email"], row["role"], format_time(row["expires_at"])) for row in value]
     show(value, as_json, format_table(rows, ("EMAIL", "ROLE", "EXPIRES")))
 
 

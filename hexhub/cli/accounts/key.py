@@ -23,6 +23,7 @@ from hexhub.formats.configuration.durations import describe_duration, parse_dura
 from hexhub.formats.configuration.key_presets import parse_permission
 from hexhub.formats.repository.download_events import key_identity
 from hexhub.formats.text.accounts import Account
+from hexhub.formats.text.times import format_time
 
 
 @click.group("key", cls=CommandGroup, target=HUB_WIDE)
@@ -157,8 +158,8 @@ def key_list(options: Options, user_name: str | None, org: str | None, as_json: 
         (
             row["name"],
             " ".join(row["permissions"]),
-            row["revoke_at"] or "never",
-            row["used_at"] or "never",
+            format_time(row["revoke_at"]) or "never",
+            format_time(row["used_at"]) or "never",
             identity if key_identity(identity := row.get("identity", "")) else "",
             *[row["owner"]] * is_all,
         )

@@ -19,6 +19,7 @@ from hexhub.cli.remote import credentials, oauth
 from hexhub.cli.remote.admin_transport import PREFIX, require_admin_api
 from hexhub.cli.remote.hub_client import HubClient
 from hexhub.formats.text.control_characters import for_terminal
+from hexhub.formats.text.times import format_time
 
 
 @click.command(cls=Command, target=URL)
@@ -123,7 +124,7 @@ def whoami(options: Options, as_json: bool) -> None:
         "user": value["username"] or "operator",
         "permission": value["permission"],
         "credential": sources.get(value["credential"], value["credential"]),
-        "expires": value["expires_at"],
+        "expires": format_time(value["expires_at"]),
     }
     lines = [f"{name:<11} {for_terminal(text)}" for name, text in rows.items() if text]
     show(value | {"hub": hub}, as_json, "\n".join(lines))

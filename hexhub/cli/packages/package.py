@@ -12,6 +12,7 @@ from hexhub.cli.framework.follow_ups import with_hub
 from hexhub.cli.framework.groups import CommandGroup, example
 from hexhub.cli.framework.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.framework.targets import HUB_WIDE
+from hexhub.formats.text.times import format_time
 from hexhub.monitoring.findings.packages import SERVE_AGAIN
 
 STATES = {
@@ -216,7 +217,7 @@ def show_package(options: Options, name: str, as_json: bool) -> None:
         ("Versions:", " ".join(value["versions"])),
         ("Owners:", " ".join(value["owners"]) or value["repository"]),
         ("Downloads:", _downloads(value)),
-        ("Updated:", value["updated_at"]),
+        ("Updated:", format_time(value["updated_at"])),
     ]
     show(value, as_json, format_table(rows, ("Package:", f"{value['repository']}/{value['name']}")))
 
