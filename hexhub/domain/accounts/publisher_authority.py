@@ -1,7 +1,8 @@
 """Whose authority a trusted publisher uses: one stored owner, and a grantor for each repository.
 
-Jobs only read these facts. They change at a first release, a transfer, a move, a reassignment and a
-revocation, so a stopped publisher restarts only when its own account regains access.
+A publisher is stopped while its owner cannot publish. A grantor is the account whose access lets its
+jobs fetch from a repository. Jobs only read these facts. They change at a first release, a transfer,
+a move, a reassignment and a revocation, so a publisher restarts only when its account regains access.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ def owner_problem(view: View, row: Publisher, now: CheckTime) -> str | None:
     """Why a publisher is stopped; None if it works."""
     if row.repository != PUBLIC:  # it acts for the organization, which always owns its packages
         return None
-    if not row.acts_for:
+    if row.acts_for == Account.UNKNOWN:  # only a first release gives it an owner
         return "the package does not exist yet: publish its first release manually"
     if row.ignores_sso_block:  # the hub selected this owner, who may not know of the publisher
         now = SsoBlocks.IGNORE
@@ -158,6 +159,7 @@ def with_owner(
                 grantors[name] = organization
         elif grantor == organization:  # the organization no longer controls the publisher
             grantors[name] = to_grantor(row.created_by, name, privileged=row.privileged)
+    # A user who never chose this publisher must not stop it by missing an SSO sign-in.
     ignores = selected_by_hub and bool(Account(owner).user) and owner != row.created_by
     return replace(row, acts_for=owner, ignores_sso_block=ignores, grantors=grantors)
 
