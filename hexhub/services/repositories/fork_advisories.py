@@ -61,8 +61,14 @@ def _find_base(version: str, versions: Sequence[str]) -> tuple[str, str]:
 
     They differ if the lists lack the named one, which may only mean that they are outdated.
     """
-    own = version if version in versions else without_suffix(version)
-    return next((each for each in versions if sort_key(each) <= sort_key(own)), own), own
+    # `2.0.0-rc.1-acme.1` extends the pre-release, and not 2.0.0.
+    extended = (each for each in versions if f"{version}.".startswith((f"{each}.", f"{each}-")))
+    own = max(extended, key=len, default=without_suffix(version))
+    # With another major version, it is an unrelated package that has the same name.
+    major = own.partition(".")[0] + "."
+    earlier = [e for e in versions if e.startswith(major) and sort_key(e) <= sort_key(own)]
+    preferred = [each for each in earlier if each in (own, without_suffix(each))]
+    return (preferred or earlier or [own])[0], own
 
 
 def list_inheriting(view: View, fork: RegistryPackage, original: Original) -> set[str]:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.schema import Package
+from hexhub.services.repositories import fork_advisories
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
 from tests.hexhub.mirror.releases.outages import unavailable
 from tests.hexhub.packages import package
@@ -146,3 +147,21 @@ async def test_a_later_upstream_namesake_is_no_original(world, has_marker):
     assert await gate(world.user, "acme/ledger", "1.0.0") == {"passed"}
     assert (await world.node("package", "allow", "acme/ledger")).code == 0
     assert await gate(world.user, "acme/ledger", "1.0.0") == {"passed"}
+
+
+@pytest.mark.parametrize(
+    ("version", "base"),
+    [
+        ("2.0.0-rc.1-acme.1", "2.0.0-rc.1"),
+        ("2.0.0-rc.1.acme.1", "2.0.0-rc.1"),
+        ("2.0.0-rc.10", "2.0.0"),
+        ("2.0.0-acme.1", "2.0.0"),
+        ("1.1.0", "1.0.0"),
+        ("1.1.0-rc.0", "1.1.0-rc.0"),
+        ("3.0.0", "3.0.0"),
+        ("10.0.0", "10.0.0"),
+    ],
+)
+def test_the_base_of_a_pre_release_or_of_an_unrelated_namesake(version, base):
+    listed = ["2.0.0", "2.0.0-rc.2", "2.0.0-rc.1", "1.1.0-rc.0", "1.0.0"]
+    assert fork_advisories._find_base(version, listed)[0] == base
