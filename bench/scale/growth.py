@@ -31,7 +31,7 @@ from bench.support import nodes
 from bench.support.meter import Cost, Meter
 from hexhub import config, schema as s
 from hexhub.node import app
-from tests.ports import free_port
+from tests.ports import free_port, use_part
 from tests.support import aged_hub as aged
 
 SIZES = {"small": aged.SMALL, "large": aged.LARGE}
@@ -147,6 +147,8 @@ def measure_size(folder: Path, size: aged.Size, wanted: Sequence[Row]) -> dict[s
 
 
 def _measure_titles(folder: Path, size: aged.Size, titles: Sequence[str]) -> dict[str, Result]:
+    # Both forked processes would otherwise allocate the same ports.
+    use_part(list(SIZES.values()).index(size), len(SIZES))
     return measure_size(folder, size, [row for row in select([]) if row.title in titles])
 
 
