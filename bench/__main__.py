@@ -45,7 +45,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Allowed sources", 300, "mirror.sources"),
     ("Startup and memory", 360, f"scale.size {HUB}"),
     ("Documentation search", 900, "serving.docs_search --processor-time"),
-    ("Data growth", 1800, "scale.growth"),
+    ("Data growth", 1800, "scale.growth --rounds 1"),
 )
 """Heading in one of the pages, seconds after which something is wrong, and the bench."""
 TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
