@@ -38,7 +38,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Company hub", 900, "mirror.company"),
     ("Transfers of a complete mirror", 4800, "mirror.transfer --packages 5000 --releases 400"),
     ("Read throughput", 1200, "serving.deployed --seconds 1 --rounds 5"),
-    ("Read scaling", 1800, "serving.scaling"),
+    ("Read scaling", 1800, "serving.scaling --members 1 3 9"),
     ("Publishing", 240, "serving.publish --nodes 1 3 --seconds 4"),
     ("Read replicas", 600, "replication.replicas"),
     ("Git remotes", 300, "serving.git"),
