@@ -129,6 +129,7 @@ def after_start(folder: Path, name: str, *, kill: bool = False) -> dict[str, str
 
 def publishing(member: BenchNode) -> Iterator[tuple[str, str]]:
     """What a publish takes, and from its answer until each list shows it."""
+    member.run("package", "public", "allow")
     key = member.key()
     connection = Connection(member.port)
     paths = ("/versions", "/names", "/api/packages")
