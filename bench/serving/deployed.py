@@ -146,7 +146,7 @@ def conditional(server: BenchNode, load: list[Request]) -> list[Request]:
 def shapes(bench: Bench) -> Iterator[Row]:
     node = bench.node()
     publish(node, node.key(), NAMES)
-    peer = bench.support.nginx(node, REGISTRY, directives="location /api { return 200; }")
+    peer = bench.nginx(node, REGISTRY, directives="location /api { return 200; }")
     for shape in SHAPES:
         yield Row(f"registry file, headers of {shape}", node, peer, requests(REGISTRY, shape))
     pooled = requests(REGISTRY)
@@ -158,7 +158,7 @@ def shapes(bench: Bench) -> Iterator[Row]:
 def proxies(bench: Bench) -> Iterator[Row]:
     node = bench.node()
     publish(node, node.key(), NAMES)
-    peer = bench.support.nginx(node, REGISTRY)
+    peer = bench.nginx(node, REGISTRY)
     for name, proxy in services.PROXIES.items():
         ours, theirs = (
             replace(each, url=bench.stack.enter_context(proxy(bench.folder, each)).url)
@@ -193,7 +193,7 @@ def content(bench: Bench) -> Iterator[Row]:
         ("vendor", mirror, "/upstreams/acme", [customer_key]),
     ):
         registry, tarballs = ([prefix + path for path in each] for each in (REGISTRY, TARBALLS))
-        peer = bench.support.nginx(server, registry + tarballs, *keys)
+        peer = bench.nginx(server, registry + tarballs, *keys)
         load = requests(registry, keys=keys)
         yield Row(f"{kind} registry file", server, peer, load)
         yield Row(f"{kind} 304", server, peer, conditional(server, load), conditional(peer, load))
@@ -205,7 +205,7 @@ def content(bench: Bench) -> Iterator[Row]:
             key,
         )
     pages = [f"/docs/{name}/1.0.0/index.html" for name in NAMES[:20]]
-    yield Row("documentation page", node, bench.support.nginx(node, pages), requests(pages))
+    yield Row("documentation page", node, bench.nginx(node, pages), requests(pages))
 
 
 def uncached(bench: Bench) -> Iterator[Row]:
@@ -224,7 +224,7 @@ def tls(bench: Bench) -> Iterator[Row]:
         plain.wait_for("/health/ready")
         publish(plain, plain.key(), NAMES)
         ssl = f"listen 127.0.0.1:{port} ssl; ssl_certificate {certificate}; ssl_certificate_key {key};"
-        peer = replace(bench.support.nginx(plain, REGISTRY, directives=ssl), port=port)
+        peer = replace(bench.nginx(plain, REGISTRY, directives=ssl), port=port)
     node = bench.stack.enter_context(
         nodes.node(bench.folder / "node", TLS_CERT=str(certificate), TLS_KEY=str(key))
     )
@@ -241,7 +241,7 @@ def storage(bench: Bench) -> Iterator[Row]:
         yield Row(
             f"20 KB tarball, `{kind}` storage on MinIO",
             node,
-            bench.support.nginx(node, TARBALLS),
+            bench.nginx(node, TARBALLS),
             requests(TARBALLS),
         )
 
@@ -278,7 +278,7 @@ def skewed(bench: Bench) -> Iterator[Row]:
         for each in wanted
     ]
     paths = [f"{PRIVATE}/packages/{name}" for name in names]
-    peer = bench.support.nginx(node, paths, key)
+    peer = bench.nginx(node, paths, key)
     zipf = random.Random(0).choices(paths, [1 / rank for rank in range(1, 5001)], k=100_000)
     bench.stack.enter_context(publishing(node, key, names))
     name = "5,000 private packages (Zipf), 200 keys, 2 publishes/s"
