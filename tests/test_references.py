@@ -95,8 +95,20 @@ def test_every_cited_pysyncobj_fault_code_is_documented() -> None:
     assert used <= known
 
 
-def test_the_readme_copies_its_figures_from_the_performance_page():
-    table = (ROOT / "README.md").read_text().partition("## Performance")[2].partition("\n## ")[0]
-    rows = set(re.findall(r"^\|.*", table, re.M))
-    assert len(rows) > 2
-    assert rows <= set((ROOT / "docs/reference/performance.md").read_text().splitlines())
+def test_the_readme_copies_its_figures_from_the_performance_pages():
+    def cells(page, heading, label):
+        section = (ROOT / page).read_text().partition(f"## {heading}\n")[2].partition("\n## ")[0]
+        return re.search(rf"^\| {label}.*", section, re.M)[0].strip("| ").split(" | ")[1:]
+
+    for client, burst in (("mix", "none"), ("rebar3", "`--rebar3`")):
+        for label, case in (("First install", "first install"), ("Cached install", "cached")):
+            direct, _, nginx, _, cluster, _ = cells(
+                "docs/reference/performance.md",
+                "Dependency installation",
+                f"{case}: {client}, lock file",
+            )
+            shown = cells("README.md", "Performance", f"{label}, {client}")
+            assert shown == [direct, nginx, cluster]
+        measured = cells("docs/contributing/benchmarks.md", "CI stampede", burst)
+        shown = cells("README.md", "Performance", f"250 first installs together, {client}")
+        assert shown == measured[:3]

@@ -11,7 +11,10 @@ from collections import deque
 from collections.abc import Callable
 
 STARTS_PER_ITERATION = 2
-"""Not a limit on running handlers, so those that wait for a hanging upstream delay no others."""
+"""Not a limit on running handlers, so those that wait for a hanging upstream delay no others.
+
+Larger batches save a fifth of a burst's CPU time, but fail more builds when the machine is slow.
+"""
 
 
 class MissQueue:
