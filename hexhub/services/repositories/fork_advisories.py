@@ -39,7 +39,8 @@ async def load(
     """
     listed = await copies.cached_listing(name)
     versions = sorted(listed.versions if listed else (), key=sort_key, reverse=True)
-    base, own = _find_base(version, versions)
+    affected = listed.with_advisories if listed else frozenset()
+    base, own = _find_base(version, versions, affected)
     release = RegistryRelease(base, b"")  # without an outer checksum, any content matches
     entry = await copies.add_upstream_flags(
         RegistryPackage(name, PUBLIC, (release,)), needs_lists=True
@@ -52,11 +53,10 @@ async def load(
         replace(each, text=f"{each.text} (inherited from {PUBLIC}/{name} {base})")
         for each in lock_findings.of_advisories([*entry.advisories, *stored])
     ]
-    affected = listed.with_advisories if listed else frozenset()
     return Original(findings, versions, affected, await copies.stale_since(name, release))
 
 
-def _find_base(version: str, versions: Sequence[str]) -> tuple[str, str]:
+def _find_base(version: str, versions: Sequence[str], affected: frozenset[str]) -> tuple[str, str]:
     """Return the upstream version that a fork's release is based on, and the one that it names.
 
     They differ if the lists lack the named one, which may only mean that they are outdated.
@@ -67,13 +67,19 @@ def _find_base(version: str, versions: Sequence[str]) -> tuple[str, str]:
     # With another major version, it is an unrelated package that has the same name.
     major = own.partition(".")[0] + "."
     earlier = [e for e in versions if e.startswith(major) and sort_key(e) <= sort_key(own)]
-    preferred = [each for each in earlier if each in (own, without_suffix(each))]
-    return (preferred or earlier or [own])[0], own
+    if own in earlier or not earlier:
+        return own, own
+    # It may be based on a pre-release or on the stable release before that. Assume the worse.
+    stable = next((each for each in earlier if each == without_suffix(each)), earlier[0])
+    return (earlier[0] if earlier[0] in affected else stable), own
 
 
 def list_inheriting(view: View, fork: RegistryPackage, original: Original) -> set[str]:
     """Return a fork's versions that are no fix, because they inherit an advisory too."""
-    bases = {each.version: _find_base(each.version, original.versions) for each in fork.releases}
+    bases = {
+        each.version: _find_base(each.version, original.versions, original.affected_versions)
+        for each in fork.releases
+    }
     return {
         version
         for version, (base, own) in bases.items()

@@ -164,4 +164,11 @@ async def test_a_later_upstream_namesake_is_no_original(world, has_marker):
 )
 def test_the_base_of_a_pre_release_or_of_an_unrelated_namesake(version, base):
     listed = ["2.0.0", "2.0.0-rc.2", "2.0.0-rc.1", "1.1.0-rc.0", "1.0.0"]
-    assert fork_advisories._find_base(version, listed)[0] == base
+    assert fork_advisories._find_base(version, listed, frozenset())[0] == base
+
+
+@pytest.mark.parametrize("version", ["1.1.0-rc.2", "1.1.0-acme.1", "1.1.0"])
+@pytest.mark.parametrize("affected", ["1.1.0-rc.1", "1.0.0"])
+def test_an_ambiguous_base_is_the_one_with_an_advisory(version, affected):
+    listed = ["1.1.0-rc.1", "1.0.0"]
+    assert fork_advisories._find_base(version, listed, frozenset({affected}))[0] == affected
