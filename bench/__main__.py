@@ -32,7 +32,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Repeated requests", 600, "mirror.repeated_requests"),
     ("Cached installs", 600, "mirror.cached_installs"),
     ("Mirror waiting time", 900, "mirror.installs"),
-    ("Uncached files", 600, "mirror.cold_miss --rounds 7"),
+    ("Uncached files", 600, "mirror.cold_miss --rounds 3"),
     ("Complete mirror", 4800, "mirror.complete --packages 5000 --idle-s 120"),
     ("Company hub", 900, "mirror.company"),
     ("Transfers of a complete mirror", 4800, "mirror.transfer --packages 5000 --releases 400"),

@@ -146,7 +146,7 @@ def publishing(member: BenchNode) -> Iterator[tuple[str, str]]:
         line = "publish" if what == "publish" else f"until `{what}` shows it"
         yield (
             line,
-            f"median {statistics.median(each) * 1000:.0f} ms, slowest {max(each) * 1000:.0f}",
+            f"median {statistics.median(each) * 1000:.0f} ms, slowest {max(each) * 1000:.0f} ms",
         )
     yield "memory after these publishes", remember(member)
 
