@@ -39,25 +39,29 @@ async def load(
     """
     listed = await copies.cached_listing(name)
     versions = sorted(listed.versions if listed else (), key=sort_key, reverse=True)
-    affected = listed.with_advisories if listed else frozenset()
-    base, own = _find_base(version, versions, affected)
-    release = RegistryRelease(base, b"")  # without an outer checksum, any content matches
-    entry = await copies.add_upstream_flags(
-        RegistryPackage(name, PUBLIC, (release,)), needs_lists=True
-    )
+    bases, own = _find_bases(version, versions)
+    # Without an outer checksum, any content matches.
+    releases = [RegistryRelease(base, b"") for base in bases]
+    entries = [
+        await copies.add_upstream_flags(RegistryPackage(name, PUBLIC, (each,)), needs_lists=True)
+        for each in releases
+    ]
     if undecided_since and await copies.is_newer(name, undecided_since):
         return None
-    with store.view() as view:
-        stored = _list_stored(view, name, base, own)
-    findings = [
-        replace(each, text=f"{each.text} (inherited from {PUBLIC}/{name} {base})")
-        for each in lock_findings.of_advisories([*entry.advisories, *stored])
-    ]
-    return Original(findings, versions, affected, await copies.stale_since(name, release))
+    findings: dict[str | None, lock_findings.Finding] = {}
+    for base, entry in zip(bases, entries, strict=True):
+        with store.view() as view:
+            stored = _list_stored(view, name, base, own)
+        for each in lock_findings.of_advisories([*entry.advisories, *stored]):
+            text = f"{each.text} (inherited from {PUBLIC}/{name} {base})"
+            findings.setdefault(each.id, replace(each, text=text))
+    affected = listed.with_advisories if listed else frozenset()
+    stale_since = await copies.stale_since(name, releases[0])
+    return Original(list(findings.values()), versions, affected, stale_since)
 
 
-def _find_base(version: str, versions: Sequence[str], affected: frozenset[str]) -> tuple[str, str]:
-    """Return the upstream version that a fork's release is based on, and the one that it names.
+def _find_bases(version: str, versions: Sequence[str]) -> tuple[list[str], str]:
+    """Return the upstream versions that a fork's release may be based on, and the one that it names.
 
     They differ if the lists lack the named one, which may only mean that they are outdated.
     """
@@ -68,22 +72,20 @@ def _find_base(version: str, versions: Sequence[str], affected: frozenset[str]) 
     major = own.partition(".")[0] + "."
     earlier = [e for e in versions if e.startswith(major) and sort_key(e) <= sort_key(own)]
     if own in earlier or not earlier:
-        return own, own
-    # It may be based on a pre-release or on the stable release before that. Assume the worse.
+        return [own], own
+    # It may be based on a pre-release, or on the stable release before that.
     stable = next((each for each in earlier if each == without_suffix(each)), earlier[0])
-    return (earlier[0] if earlier[0] in affected else stable), own
+    return list(dict.fromkeys((earlier[0], stable))), own
 
 
 def list_inheriting(view: View, fork: RegistryPackage, original: Original) -> set[str]:
     """Return a fork's versions that are no fix, because they inherit an advisory too."""
-    bases = {
-        each.version: _find_base(each.version, original.versions, original.affected_versions)
-        for each in fork.releases
-    }
+    found = {each.version: _find_bases(each.version, original.versions) for each in fork.releases}
     return {
         version
-        for version, (base, own) in bases.items()
-        if base in original.affected_versions or _list_stored(view, fork.name, base, own)
+        for version, (bases, own) in found.items()
+        if original.affected_versions.intersection(bases)
+        or _list_stored(view, fork.name, *bases, own)
     }
 
 

@@ -156,7 +156,7 @@ async def test_a_later_upstream_namesake_is_no_original(world, has_marker):
         ("2.0.0-rc.1.acme.1", "2.0.0-rc.1"),
         ("2.0.0-rc.10", "2.0.0"),
         ("2.0.0-acme.1", "2.0.0"),
-        ("1.1.0", "1.0.0"),
+        ("1.1.0", "1.1.0-rc.0 1.0.0"),
         ("1.1.0-rc.0", "1.1.0-rc.0"),
         ("3.0.0", "3.0.0"),
         ("10.0.0", "10.0.0"),
@@ -164,11 +164,17 @@ async def test_a_later_upstream_namesake_is_no_original(world, has_marker):
 )
 def test_the_base_of_a_pre_release_or_of_an_unrelated_namesake(version, base):
     listed = ["2.0.0", "2.0.0-rc.2", "2.0.0-rc.1", "1.1.0-rc.0", "1.0.0"]
-    assert fork_advisories._find_base(version, listed, frozenset())[0] == base
+    assert fork_advisories._find_bases(version, listed)[0] == base.split()
 
 
-@pytest.mark.parametrize("version", ["1.1.0-rc.2", "1.1.0-acme.1", "1.1.0"])
-@pytest.mark.parametrize("affected", ["1.1.0-rc.1", "1.0.0"])
-def test_an_ambiguous_base_is_the_one_with_an_advisory(version, affected):
-    listed = ["1.1.0-rc.1", "1.0.0"]
-    assert fork_advisories._find_base(version, listed, frozenset({affected}))[0] == affected
+async def test_a_fork_after_a_pre_release_also_inherits_from_the_stable_release(world, tmp_path):
+    world.upstream.publish("jason", "1.3.0-rc.1")
+    world.upstream.set_advisories("jason", "1.3.0-rc.1", Severity.HIGH)
+    await fork(world, "1.3.0-acme.1")
+    (file := tmp_path / "osv.json").write_text(
+        json.dumps(record("A-1", "jason", versions=["1.2.0"]))
+    )
+    assert (await world.node("advisory", "import", str(file))).code == 0
+    found = json.dumps((await check(world, "1.3.0-acme.1"))["findings"])
+    assert "inherited from hexpm/jason 1.3.0-rc.1" in found
+    assert "inherited from hexpm/jason 1.2.0" in found
