@@ -354,9 +354,10 @@ def _affected_versions(
     """Yield (repository, package, version) for a changed release, name, file or advisory."""
 
     def of_forks(repository: str, name: str) -> Iterator[tuple[str, str, str]]:
-        """A fork's or a copy's release inherits advisories, also from another version."""
+        """A private fork's or copy's release inherits advisories, also from another version."""
         for row in view.find(Package, "name", name) if repository == PUBLIC else ():
-            yield from ((row.repository, name, each) for each in locked(row.repository, name))
+            if row.repository != PUBLIC:
+                yield from ((row.repository, name, each) for each in locked(row.repository, name))
 
     if record in OF_RELEASE:  # the removal of a whole package has no version
         yield from ((key[0], key[1], each) for each in ([key[2]] if key[2] else locked(*key[:2])))
