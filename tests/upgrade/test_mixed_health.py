@@ -78,7 +78,9 @@ def test_doctor_diagnoses_an_older_member_that_the_list_shows_as_unchecked(tmp_p
         old.root = ROOT  # only the CLI
         code, current, _ = doctor(old)
         assert code == 1
-        assert {about for about, _ in current ^ found} <= {"upgrade", "defaults"}
+        # The older CLI reported its own open file limit, and the older node reports none.
+        assert "files" not in {about for about, _ in current}
+        assert {about for about, _ in current ^ found} <= {"upgrade", "defaults", "files"}
         _, own, _ = doctor(new)
         assert {about for about, level in own if level == "bad"} == {
             "configuration",

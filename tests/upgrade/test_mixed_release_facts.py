@@ -26,7 +26,7 @@ REMOVED = [f"removed_{number}" for number in range(8)]
 
 @releases.previous
 def test_both_releases_enforce_each_others_facts(tmp_path, release):
-    upstream = HexUpstream("hexpm", vendor=False)
+    upstream = HexUpstream("hexpm", vendor=False, has_rsa=True)
     for name in (*BEFORE, *DURING, *REMOVED):
         upstream.publish(name, "0.9.0")
         upstream.publish(name, "1.0.0")
