@@ -11,7 +11,10 @@ import msgspec
 from cluster import View
 from hexhub.domain.catalog import resolver
 from hexhub.domain.publishing.candidates import Candidate
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.upstream_names import is_fork
 from hexhub.errors import Malformed
+from hexhub.formats.packages.version import without_suffix
 from hexhub.schema import PUBLIC, Package, Release, Requirement, StagedRelease
 
 
@@ -26,7 +29,22 @@ def resolve(view: View, repository: str, candidate: Candidate) -> Candidate:
         for name in candidate.unqualified_requirements - {candidate.name}
         if view.get(Package, repository, name) or view.count(StagedRelease, repository, name)
     }
-    return assign(repository, candidate, private)
+    originals = {e.package for e in candidate.requirements if _needs_original(view, repository, e)}
+    return assign(repository, candidate, private - originals)
+
+
+def _needs_original(view: View, repository: str, needed: Requirement) -> bool:
+    """Whether the client built with a fork's original: it skips a suffix that is not required.
+
+    A package with a plain version may be an unrelated namesake, whose next release is still to come.
+    """
+    fork = view.get(Package, repository, needed.package)
+    if fork is None or not is_fork(view, fork) or "-" in needed.requirement:
+        return False
+    if package_sources.resolve(view, fork.name) is not package_sources.PackageSource.UPSTREAM:
+        return False  # the hub withholds the upstream's package
+    versions = [each.version for each in view.scan(Release, repository, fork.name)]
+    return bool(versions) and all(each != without_suffix(each) for each in versions)
 
 
 def assign(repository: str, candidate: Candidate, names: Collection[str]) -> Candidate:

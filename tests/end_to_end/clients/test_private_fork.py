@@ -37,7 +37,7 @@ def test_override_selects_the_fork_for_every_dependent(node, mara, outside, tmp_
         ("same", "~> 1.4", "1.4.0"),
         ("suffix", "== 1.4.0-acme.1", "1.4.0-acme.1"),
     ):
-        done = fetch(name, line.replace("~> 1.4", requirement))
+        done = fetch(name, line.replace("== 1.4.0-acme.1", requirement))
         assert done.code == 0, done.text
         (locked,) = (each for each in done.text.splitlines() if '"jason": ' in each)
         assert (f'"{version}"' in locked, '"acme"' in locked) == (True, True)

@@ -7,11 +7,11 @@ import pytest
 from msgspec.structs import replace
 
 from hexhub.formats.repository.registry_values import Severity
-from hexhub.schema import Package
+from hexhub.schema import Package, Release
 from hexhub.services.repositories import fork_advisories
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
 from tests.hexhub.mirror.releases.outages import unavailable
-from tests.hexhub.packages import package
+from tests.hexhub.packages import Requirement, package
 from tests.support.advisories import record
 from tests.support.locks import mix_lock
 
@@ -24,7 +24,9 @@ async def world(tmp_path):
         for version in ("1.0.0", "1.1.0"):
             world.upstream.set_advisories("jason", version, Severity.CRITICAL)
         world.upstream.retire("jason", "1.2.0")
-        world.node = await world.start("hub", upstream_retry_attempts="0")
+        world.node = await world.start(
+            "hub", upstream_retry_attempts="0", dependency_check="upstream"
+        )
         world.user = await world.node.hub.user("mara")
         await world.node.hub.organization("acme", world.user)
         yield world
@@ -178,3 +180,23 @@ async def test_a_fork_after_a_pre_release_also_inherits_from_the_stable_release(
     found = json.dumps((await check(world, "1.3.0-acme.1"))["findings"])
     assert "inherited from hexpm/jason 1.3.0-rc.1" in found
     assert "inherited from hexpm/jason 1.2.0" in found
+
+
+@pytest.mark.parametrize(
+    ("forked", "needed", "repository"),
+    [
+        ("1.2.0-acme.1", "~> 1.0", "hexpm"),
+        ("1.2.0-acme.1", "== 1.2.0-acme.1", "acme"),
+        ("1.2.0", "~> 1.0", "acme"),
+        ("1.2.0", "~> 2.0", "acme"),
+    ],
+)
+async def test_rebar3_keeps_the_original_unless_it_requires_the_suffix(
+    world, forked, needed, repository
+):
+    await fork(world, forked)
+    library = package("ledger", requirements={"jason": Requirement(needed)})
+    assert (await world.user.publish(library, repository="acme")).status == 201
+    with world.node.hub.hub.store.view() as view:
+        (stored,) = view.get(Release, "acme", "ledger", "1.0.0").requirements
+    assert stored.repository == repository
