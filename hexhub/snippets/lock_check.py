@@ -28,5 +28,5 @@ def lock_check(target: Target) -> str:
         return (
             f'curl --fail-with-body --retry 3 --data-binary @mix.lock{auth} "{api}/check?{query}"'
         )
-    url = f"{api}/orgs/{target.repository}/projects/my_app/lock?ref=$ref&{query}"
+    url = f"{api}/orgs/{target.repository}/projects/{target.project}/lock?ref=$ref&{query}"
     return f'{FIND_REF}curl --fail-with-body --retry 3 -T mix.lock{auth} \\\n  "{url}"'

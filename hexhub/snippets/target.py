@@ -51,6 +51,7 @@ class Target:
     """An API key that fetches packages, or a shell expression that expands to one."""
     package: str = "my_package"
     version: str = "1.0.0"
+    project: str = "my_app"
     policy: str = "POLICY"
     retired_fingerprints: tuple[str, ...] = ("OLD_FINGERPRINT",)
     publish_key: str = KEY_PLACEHOLDER

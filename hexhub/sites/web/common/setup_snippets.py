@@ -49,10 +49,9 @@ def snippet(name: str, hub: Hub, repository: str = PUBLIC, policy: str = "POLICY
     return snippets.render(name, replace(target_of(hub, repository), policy=policy))
 
 
-def gate(url: str, repository: str, *, closed: bool = False) -> Step:
+def gate(target: Target) -> Step:
     """Build the setup instruction for failing a CI build on a vulnerable lock file."""
-    target = Target(url, repository, anonymous_read=not closed)
-    permission = f"project:{repository}/my_app" if target.private else "api:read"
+    permission = f"project:{target.repository}/{target.project}" if target.private else "api:read"
     note = (
         f"Store a key with only the permission {permission} as the secret "
         f"{Secret.LOCK}, and give it only to this step."

@@ -48,6 +48,8 @@ class GeneratedKey:
     preset: str
     expires_at: datetime | None
     is_personal: bool
+    project: str
+    """For the preset `project`, the one to which the key can upload."""
 
     @property
     def ci_secret(self) -> Secret:
@@ -109,7 +111,8 @@ async def _create_key(call: Call, repository: str, owner: str | None) -> Generat
         hub.secret_hash(secret),
         call.now,
     )
-    return GeneratedKey(key.name, secret, preset, key.revoke_at, not owner)
+    project = form_text(call, "project").lower().rpartition("/")[2]
+    return GeneratedKey(key.name, secret, preset, key.revoke_at, not owner, project)
 
 
 def _administered(call: Call, repositories: list[str]) -> list[str]:
@@ -150,8 +153,10 @@ def _presets(call: Call, repository: str) -> list[str]:
 
 def _with_key(target: Target, key: GeneratedKey | None) -> Target:
     """Put the key in its snippets. A publish key expires too soon for fetching to depend on it."""
-    if key is None or key.preset == key_presets.PROJECT:
+    if key is None:
         return target
+    if key.preset == key_presets.PROJECT:
+        return replace(target, project=key.project)
     if key.preset in key_presets.PUBLISHING:
         return replace(target, publish_key=key.secret)
     return replace(target, read_key=key.secret)

@@ -308,7 +308,7 @@ def _workflows(target: Target, tool: str) -> dict[str, list[Step]]:
         }
     if tool == "rebar3":
         return {}
-    check = gate(target.url, target.repository, closed=not target.anonymous_read)
+    check = gate(target)
     groups = {**_mix_workflows(target), "Vulnerability gate": [check]}
     if target.private:
         upload = _step(target, "github-docs", "Upload on every merge", DOCS_NOTE)

@@ -28,6 +28,7 @@ from hexhub.sites.web.common.form_pipelines import (
 )
 from hexhub.sites.web.common.paging import paginate
 from hexhub.sites.web.orgs import organization_header
+from hexhub.snippets import Target
 
 routes = Routes(form_pipeline)
 
@@ -160,7 +161,7 @@ async def _index(
         warnings=match.warnings if match else (),
         **head,
         owner=names[0] if names else None,
-        gate=setup_snippets.gate(call.hub.url, names[0]) if names else None,
+        gate=setup_snippets.gate(Target(call.hub.url, names[0])) if names else None,
         projects=[
             each
             for name in names

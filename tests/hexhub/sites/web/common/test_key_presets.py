@@ -141,6 +141,8 @@ async def test_setup_puts_a_key_only_into_the_commands_that_it_permits(node, bro
         assert bool(re.search(r"--auth-key [0-9a-f]{32}", plain)) == fetches
         assert bool(re.search(r"HEX_API_KEY=[0-9a-f]{32} mix hex.publish", plain)) == publishes
         assert "HEX_API_KEY=KEY hexhub mcp" in plain
+        assert ("/projects/shop/lock?" in plain) == (preset == "project")
+        assert ("/projects/my_app/lock?" in plain) == (preset != "project")
 
 
 async def test_invalid_input_is_explained(node, browser):
