@@ -48,7 +48,7 @@ offer_organization(Folders, Listed, Dir, Profile, Options) ->
         organization_edits([File || #{tool := mix, file := File} <- Projects], Organization, Dir, Profile)
     end),
     %% The names are not sent, because the hub would request an unpublished one from its upstream.
-    Lists = [List || Edits /= [], #{key := Key, sample_packages := [_ | _]} <- [Profile], List <- try_payload("/repo/names", Key)],
+    Lists = [List || Edits /= [], #{key := Key} <- [Profile], List <- try_payload("/repo/names", Key)],
     {Public, Private} = lists:partition(fun(#{package := Name}) -> lists:any(fun(List) -> lists_package(List, Name) end, Lists) end, Edits),
     offer_edits(Private, fun() -> confirm("Always publish to this organization, and never publicly?", Options) end),
     [offer_fork(Edit, Organization, Options) || Edit <- Public].

@@ -18,7 +18,7 @@ SOURCES = Path(setup_script.__file__).parent
 TEST_COMMANDS = """
 command(["projects"], _, _) -> [print("~ts ~ts", [F, S]) || #{file := F, selector := S} <- projects()];
 command(["edit" | Names], Dir, Options) ->
-    Profile = #{key => nil, organizations => [utf8(N) || N <- Names]},
+    Profile = #{organizations => [utf8(N) || N <- Names]}, % without a key, it requests no names
     Folders = choose_directories(Dir, Options),
     offer_selectors(Folders, file_contents(Folders), [], Dir, Profile, Options);
 command(["added"], _, _) -> print("~ts", [describe_undo()]);
