@@ -127,7 +127,7 @@ def build_mirror(
     toolchains = ToolchainReadAhead(index, installers, builds, queue, coordinator)
     expiry = Expiry(index, totals, mode, clock.now)
     suspension = Suspension(upstream, queue, clock.now)
-    refresher = PackageRefresher(index, cache, files, poller, coordinator, mode, names)
+    refresher = PackageRefresher(index, cache, files, poller, coordinator, mode, names, relay)
     read_ahead = ReadAhead(
         index,
         usage,

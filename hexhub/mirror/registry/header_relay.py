@@ -167,6 +167,12 @@ class HeaderRelay:
         self._headers.put(row.path, verified)
         return verified
 
+    async def find_header(self, path: str) -> bool:
+        """Whether this node has a file's header, after it has copied a missing one from a member."""
+        if (row := self._index.get(path)) is not None and self._headers.get(row) is None:
+            await self._copy_from_peers(row, only_responsible=False)
+        return row is not None and self._headers.get(row) is not None
+
     async def _copy_from_peers(self, row: CachedFile, *, only_responsible: bool) -> None:
         """Get other members' last headers, without an upstream request."""
         coordinator = self._coordinator

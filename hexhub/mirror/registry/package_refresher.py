@@ -18,6 +18,8 @@ from hexhub.mirror.cache.cache_index import CacheIndex
 from hexhub.mirror.cache.complete_mode import CompleteMode
 from hexhub.mirror.cache.coordinator import Coordinator
 from hexhub.mirror.cache.file_cache import FileCache
+from hexhub.mirror.cache.policies import PEER_MAX_AGE
+from hexhub.mirror.registry.header_relay import HeaderRelay
 from hexhub.mirror.registry.list_poller import PACKAGES, POLL_EVERY_S, ListPoller
 from hexhub.mirror.registry.private_names import PrivateNames
 from hexhub.mirror.registry.refresh_schedule import Due, RefreshSchedule
@@ -40,7 +42,9 @@ class PackageRefresher:
         coordinator: Coordinator,
         mode: CompleteMode,
         names: PrivateNames,
+        relay: HeaderRelay,
     ) -> None:
+        self._relay = relay
         self._index = index
         self._cache = cache
         self._files = files
@@ -118,7 +122,10 @@ class PackageRefresher:
             reason = OUTDATED_ENTRY
             try:
                 self._names.require_public(due.path.removeprefix(PACKAGES))
-                if (await self._cache.refresh(due.path, self._files.package, due.max_age)).failed:
+                max_age = due.max_age
+                if self._poller.renews_headers and not await self._relay.find_header(due.path):
+                    max_age = min(max_age, PEER_MAX_AGE)
+                if (await self._cache.refresh(due.path, self._files.package, max_age)).failed:
                     reason = self._cache.failures.describe(due.path)
             except HubError as error:
                 reason = describe(error)

@@ -129,7 +129,10 @@ class RefreshSchedule:
         checked_at = self._freshness.checked_at(row)
         times = list(self._for_use(path, agreement, checked_at, used_at, now)) if used_at else []
         if is_relayed:
-            times.append((checked_at + RENEW_HEADER_AFTER, RENEW_HEADER_AFTER))
+            # Without a copy of the header, the loss of one member in an outage would fail builds.
+            lacks_header = self._freshness.headers.get(row) is None
+            renew_at = now if lacks_header else checked_at + RENEW_HEADER_AFTER
+            times.append((renew_at, RENEW_HEADER_AFTER))
         if is_refresher and agreement is not None:
             later = self._for_changes(row, agreement, checked_at, now)
             times += ((at, max(PEER_MAX_AGE, now - at)) for at in later)

@@ -280,3 +280,38 @@ async def test_members_share_each_header_even_during_an_outage(world):
     for node in nodes:  # even the responsible member recovers it, as after a crash
         node.hub.hub.mirror.cache.freshness.headers.discard(PINE[1:])
         assert await header(node) == issued[2]
+
+
+@pytest.mark.release
+async def test_every_member_copies_a_new_header_before_it_is_requested(world):
+    """Otherwise, the loss of one member during an outage fails the builds of Hex 2.8."""
+    nodes = [await world.start_member(name) for name in ("hub1", "hub2", "hub3")]
+    mirrors = [node.hub.hub.mirror for node in nodes]
+    (responsible,) = (
+        node
+        for node, mirror in zip(nodes, mirrors, strict=True)
+        if mirror.cache.peers.coordinator.peer_for(PINE[1:]) is None
+    )
+    await get(responsible, PINE)
+    await responsible.hub.hub.mirror.transparent_use.save()
+    for _ in range(3):
+        await world.advance(seconds=31)
+        for node in nodes:
+            await poll(node)
+            await settle(node)
+    stored = [mirror.cache.freshness.headers.of_path(PINE[1:]) for mirror in mirrors]
+    assert [each and dict(each.fields)[HEADER] for each in stored] == world.upstream.issued[
+        PINE
+    ] * 3
+
+
+async def test_a_lost_header_is_requested_again_in_the_background(world):
+    node, issued = await world.start("hub"), world.upstream.issued[PINE]
+    await get(node, PINE)
+    await poll(node)
+    node.hub.hub.mirror.cache.freshness.headers.discard(PINE[1:])
+    await world.advance(minutes=2)
+    await get(node, "/repo" + PINE)
+    await poll(node)
+    world.upstream.enter(Phase.OUTAGE)
+    assert (await header(node), len(issued)) == (issued[-1], 2)
