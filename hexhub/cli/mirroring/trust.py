@@ -51,7 +51,7 @@ def import_lists(options: Options, lists: Mapping[str, object | None]) -> None:
                 )
         elif report["key_lists_expire_at"] is None:
             warn(
-                f"the export has no key lists of {name}, so only its RSA key verifies the files: "
+                f"the export has no key lists of {name}, so its key chain cannot verify the files: "
                 "upgrade the exporting hub"
             )
 

@@ -47,7 +47,7 @@ async def _verify_names(config: Config) -> str | None:
 
     keys, secret = load_keys(config), config.upstream_auth_key
     trust = Trust(keys.key, roots=keys.roots_of(keys.key), mode=config.verify_mode)
-    if trust.roots is None or trust.mode == "rsa":
+    if trust.roots is None:
         return None
     url = config.upstream_repo_url
     place = SourceLocation(url, url, PUBLIC, None, secret.reveal() if secret else None)

@@ -106,6 +106,7 @@ def show_preview(options: Options, as_json: bool) -> None:
         "blocked_releases": releases.blocked,
         "unchecked_releases": releases.unchecked,
         "stopped_publishers": stopped,
+        "findings": [{"message": each.message, "fix": each.fix} for each in detected],
         "actions": list(actions_after(installed)),
         "upgrade_notes": notes,
     }

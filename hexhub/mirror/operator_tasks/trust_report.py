@@ -134,7 +134,7 @@ def _check_unconfirmed(mirror: Mirror, signers: dict[str, str | None]) -> Iterat
         path for path, id in signers.items() if id and (at := revoked_at.get(id)) and at <= latest
     ]
     if mirror.upstream.settings.offline:
-        next_step = "import a new export that has them, or evict them"
+        next_step = "upgrade the exporting hub, and import a new export that has them"
     elif overdue:
         next_step = "check the upstream and any caching proxy, or evict them"
     elif chain is not None and chain.lists is None:

@@ -13,7 +13,8 @@ CHECK_KEY = "check the upstream's public key, and any proxy that changes its fil
 CHECK_PROXY = f"purge any caching proxy, and check the upstream's root keys; see {MANUAL}"
 CHECK_CLOCK = "check this node's clock, and any caching proxy or mirror in front of the upstream"
 LEAVE_RSA = (
-    f"if the upstream has ended its RSA signature, unset {RSA_SETTING}; otherwise, {CHECK_KEY}"
+    f"if the upstream has ended its RSA signature, unset {RSA_SETTING}, and let any proxy pass "
+    f"the key lists; otherwise, {CHECK_KEY}"
 )
 EXPORT_AGAIN = "its signing key is revoked, so create a new export on the connected hub"
 ALLOW_RSA = (

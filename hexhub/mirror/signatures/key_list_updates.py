@@ -139,7 +139,8 @@ class KeyListUpdates:
             await self.accept(*map(_body, bodies), now=self._now().timestamp())
             self.error = None
         except ChainError as error:
-            if str(error) != str(self.error):
+            # A command has no store. It reports the error itself, and its output may be JSON.
+            if self._store is not None and str(error) != str(self.error):
                 structlog.get_logger().warning("upstream key lists rejected", reason=str(error))
             self.error = error
         except Unreachable as error:

@@ -5,6 +5,7 @@ import json
 
 import pytest
 from aiohttp.web import Response
+from structlog.testing import capture_logs
 
 from hexhub import config
 from hexhub.cli.server.key_chain_check import check_key_chain
@@ -401,3 +402,17 @@ async def test_an_upstream_that_could_forge_files_is_reported(
     pose_as_hexpm(monkeypatch)
     node = await world.start("hub", upstream_repo_url=url, **settings)
     assert [each.level for each in await findings(node)] == levels
+
+
+async def test_the_probe_prints_nothing_itself(world):
+    """A log line would make the output of `doctor --json` invalid."""
+    world.upstream.statuses["/keys/signing"] = 404
+    with capture_logs() as logged:
+        (finding,) = await probe(world)
+    assert (finding.level, logged) == ("bad", [])
+
+
+@pytest.mark.parametrize(("phase", "levels"), [(Phase.BOTH, []), (Phase.NO_RSA, ["bad"])])
+async def test_the_probe_detects_the_end_of_the_rsa_signature(world, phase, levels):
+    world.upstream.enter(phase)
+    assert [each.level for each in await probe(world, HEXHUB_UPSTREAM_VERIFY="rsa")] == levels
