@@ -173,7 +173,9 @@ class FillObjects:
     def _add(self, paths: Iterable[str]) -> None:
         due_at = self._clock.monotonic() + LOST_AFTER_S
         for path in paths:
-            self._missing[path], self._to_copy[path] = due_at, None
+            # The scrub reports a known loss again, which must not postpone its replacement.
+            self._missing[path] = min(due_at, self._missing.get(path, due_at))
+            self._to_copy[path] = None
 
     async def _read(self, paths: list[str]) -> dict[str, bytes]:
         """Return the checksums, and forget the files that were deleted or requested meanwhile."""

@@ -54,9 +54,9 @@ async def member(hub, tmp_path):
         )
         backfill = components.create_backfill(here.storage, store, here.clock, Burst(here.clock))
         may_discard = Mock(return_value=True)
-        unavailable = set()
+        unavailable, reported = set(), set()
         fill = FillObjects(
-            node, here.storage, backfill, set(), may_discard, here.clock, unavailable
+            node, here.storage, backfill, reported, may_discard, here.clock, unavailable
         )
         task = fill.task()
 
@@ -76,6 +76,7 @@ async def member(hub, tmp_path):
                 run=run,
                 may_discard=may_discard,
                 unavailable=unavailable,
+                reported=reported,
             )
 
 
@@ -282,3 +283,12 @@ async def test_only_the_mirror_option_waits_for_the_copies_of_the_fill(tmp_path)
         shutil.copy(first.path(BODY), others[1].path(BODY))
         shutil.copy(first.path(BODY), others[0].path(BODY))
         assert await waits_for(mirror=True) == ""
+
+
+async def test_the_scrub_does_not_postpone_the_replacement_of_a_lost_file(hub, tmp_path):
+    async with member(hub, tmp_path) as it:
+        await cache_file(hub, BODY, is_fill=True)
+        await it.run()
+        it.reported.add(CHECKSUM)
+        await it.run(LOST_AFTER_S)
+        assert count_rows(hub) == 0
