@@ -21,7 +21,8 @@ def check_key_chain(config: Config) -> Iterator[Finding]:
     try:
         signer = asyncio.run(_verify_names(config))
     except SignatureFailure as error:
-        message = f"the upstream fails verification, so nothing new is mirrored ({error.cause})"
+        cause = error.cause or "no valid RSA signature"
+        message = f"the upstream fails verification, so nothing new is mirrored ({cause})"
         yield Finding(ABOUT, "bad", message, error.next_step)
     except Unverifiable as error:
         yield Finding(ABOUT, "bad", f"nothing new is mirrored: {error.problem}", error.next_step)
