@@ -144,6 +144,10 @@ def test_a_documented_command_block_succeeds(lab: Lab, block: str) -> None:
         for name, version in (("core", "2.1.0"), ("acorn", "1.0.0"), ("client", "1.0.0")):
             release = tarball(name, version, mix_project(name, version))
             lab.hub.must_publish(release, lab.key, f"acme{number}")
+    if "--hub https://hub.example.com" in text:  # the page states this prerequisite
+        create = f"hexhub key create rules --org acme{number} --preset org-admin"
+        text = text.replace("https://hub.example.com", lab.hub.url)
+        text = f"export HEXHUB_API_KEY=$({create})\n{text}"
     text = text.replace("https://hub.example.com", lab.upstream.url)
     text = text.replace("SHA256:…", lab.upstream.fingerprint())
     text = re.sub(r" \[(--[\w-]+)\]", r" \1", text)  # an option that may be left out
