@@ -16,6 +16,8 @@ UPLOADS_MAX = 96
 """The other slots are for downloads and other members' objects, which an upload may wait for."""
 UPLOADS_PER_SENDER_MAX = 32
 """The limit per sender, so that one slow client cannot block all others."""
+WAITING_PER_SENDER_MAX = 200
+"""A waiting upload holds its connection's buffers, which are about as large as a body's."""
 WAIT_S = 120
 
 
@@ -38,6 +40,8 @@ class UploadSlots:
     @asynccontextmanager
     async def hold(self, sender: str | None, size: int) -> AsyncIterator[None]:
         """Hold a slot for a body of `size` bytes, or 0 if unknown. Raises Unavailable."""
+        if sender and sum(e.sender == sender for e in self._waiting) >= WAITING_PER_SENDER_MAX:
+            raise Unavailable(f"{WAITING_PER_SENDER_MAX} of your uploads are waiting; try again")
         self._waiting.append(request := _Request(sender, size))
         try:
             self._grant()

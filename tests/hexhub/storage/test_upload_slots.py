@@ -73,3 +73,16 @@ async def test_an_upload_buffers_less_than_a_megabyte(tmp_path):
     finally:
         tracemalloc.stop()
     assert (spooled.size, peak < 1 << 20) == (8_000_000, True)
+
+
+async def test_the_waiting_uploads_of_a_sender_are_limited(monkeypatch):
+    monkeypatch.setattr(upload_slots, "WAITING_PER_SENDER_MAX", 1)
+    slots = UploadSlots(lambda: 100)
+    async with slots.hold("acme", 60):
+        waiting = asyncio.create_task(slots.hold("acme", 60).__aenter__())
+        await asyncio.sleep(0)
+        with pytest.raises(Unavailable, match="of your uploads are waiting"):
+            await slots.hold("acme", 1).__aenter__()
+        assert await is_granted(slots, "mara", 1)
+        waiting.cancel()
+        await asyncio.gather(waiting, return_exceptions=True)
