@@ -279,7 +279,9 @@ def test_restoring_an_intact_cluster_ends_in_one_hub(site):
     first.must_publish(package("mistake"), site.key)
     third.stop()
     site.restore(first)
-    assert second.state()["state"] == "active"  # a restored hub may be a drill
+    # A restored hub may be a drill, so it supersedes nobody. After some seconds without a leader,
+    # the old member only finds that the node at a voter's address no longer lists it.
+    assert second.state()["state"] in ("active", "unjoined")
     first.command("takeover", "--yes")
     wait_for_state(second, "superseded")
     third.start()

@@ -132,6 +132,10 @@ def test_a_caching_replica_forwards_publishes_and_retains_only_cached_objects(st
 
     cluster.destroy_voters()
     replica.kill()
+    # On a slow machine, the download check has cached this tarball meanwhile.
+    inner = hashlib.sha256(package("inner")).hexdigest()
+    for path in Path(replica.environment["DATA_DIR"]).glob(f"replica-cache/*/{inner}*"):
+        path.unlink()
     command = (*RECOVER, "hub1", "hub2", "hub3", "--json")
     refused = replica.try_command(*command)
     assert refused.code == 7

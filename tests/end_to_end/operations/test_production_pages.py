@@ -187,7 +187,8 @@ def test_an_offline_installation_restores_a_backup_on_a_new_machine(hub, shared,
         )
         _, *recover = archive_blocks()
         outputs = [machine.run(block) for block in recover]
-        assert "ANONYMOUS_READ is true, which allows more than false" in outputs[0].stderr
+        assert "ANONYMOUS_READ remains false, as at backup time" in outputs[0].stderr
+        assert "is open, which allows more than token" in outputs[0].stderr
         assert_serves(machine, hub.key, "localhost:4100")
         assert_private_files(machine, "/srv/hub/objects")
         assert machine.run("ls -A /run/home").stdout.split() in ([], [".cache"])
