@@ -88,7 +88,12 @@ def test_a_faulty_list_names_its_check(upper, lower, check):
 
 @pytest.mark.parametrize(
     "body",
-    [b"Access denied", gzip.compress(b"\xff"), gzip.compress(b""), gzip.compress(bytes(70_000))],
+    [
+        b"Access denied",
+        gzip.compress(b"\xff", mtime=0),
+        gzip.compress(b"", mtime=0),
+        gzip.compress(bytes(70_000)),
+    ],
 )
 def test_other_content_is_no_list(body):
     assert failed_check(lists, lower=body) == "untrusted_key_list"
