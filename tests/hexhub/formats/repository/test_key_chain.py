@@ -92,7 +92,7 @@ def test_a_faulty_list_names_its_check(upper, lower, check):
         b"Access denied",
         gzip.compress(b"\xff", mtime=0),
         gzip.compress(b"", mtime=0),
-        gzip.compress(bytes(70_000)),
+        gzip.compress(bytes(70_000), mtime=0),
     ],
 )
 def test_other_content_is_no_list(body):
