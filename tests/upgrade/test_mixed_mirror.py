@@ -107,7 +107,9 @@ def test_nodes_poll_the_upstream_with_and_without_a_quorum(tmp_path, upstream, r
 
 
 @releases.previous
-def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, upstream, release):
+def test_uncached_files_are_fetched_at_most_twice_and_copied_to_every_member(
+    tmp_path, upstream, release
+):
     names = [f"tree{number}" for number in range(60)]
     upstream.files = upstream_files.build(names, (), upstream.key)
     paths = [
@@ -130,7 +132,8 @@ def test_uncached_files_are_fetched_once_and_copied_to_every_member(tmp_path, up
 
         with ThreadPoolExecutor(4) as pool:
             assert all(pool.map(is_served, itertools.cycle((first, second, old)), paths))
-        assert {upstream.requests[path] for path in paths if "tarballs" in path} == {1}
+        # The two releases select different members, so read-ahead can repeat a download.
+        assert {upstream.requests[path] for path in paths if "tarballs" in path} <= {1, 2}
 
         def stored_objects(node):
             return {each.name for each in (tmp_path / node.name).glob("**/storage/??/*")}
