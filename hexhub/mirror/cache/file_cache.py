@@ -456,6 +456,9 @@ class FileCache:
             # Another member would only return the row of the lost object again.
             peer_file = None if lost else await self.peers.fetch(path, policy, peer_max_age)
             if peer_file is None:
+                if (direct := self.running.end_delegation(path, outcome)) and not lost:
+                    settle(await shield(direct.outcome))
+                    return
                 if policy.prepare is not None:
                     await policy.prepare(path)
                 try:

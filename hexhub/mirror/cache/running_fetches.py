@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from hexhub.errors import (
@@ -33,7 +33,7 @@ class Fetch:
     """None unless the file is an archive."""
     is_read_ahead: bool
     is_delegated: bool
-    """Whether it begins with a request to another member."""
+    """Whether it is waiting for another member."""
     waits: set[asyncio.Timeout] = field(default_factory=set)
 
 
@@ -49,6 +49,15 @@ class RunningFetches:
         """Remove the fetch with this outcome, if requests could join it."""
         if (fetch := self.by_path.get(path)) is not None and fetch.outcome is outcome:
             del self.by_path[path]
+
+    def end_delegation(self, path: str, outcome: asyncio.Future[CachedFile]) -> Fetch | None:
+        """Let members join this fetch again. Returns the direct fetch that has replaced it, if any."""
+        fetch = self.by_path.get(path)
+        if fetch is not None and fetch.outcome is outcome:
+            self.by_path[path] = replace(fetch, is_delegated=False)
+        elif fetch is not None and not fetch.is_delegated:
+            return fetch
+        return None
 
     def progress_of(self, path: str) -> Progress | None:
         """Return the progress of an archive that is being fetched."""
