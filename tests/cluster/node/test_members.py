@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 import time
+from contextlib import ExitStack
 from itertools import chain
 from typing import Any
 from unittest.mock import AsyncMock
@@ -169,7 +171,10 @@ async def test_members_rediscover_each_other_after_all_addresses_change(members:
     await nodes[0].store.transact(increment, "c")
     await members.close()
     seen = FakeDiscovery()
-    moved = [await members.open(name, discovery=seen) for name in "abc"]
+    with ExitStack() as stack:
+        for node in nodes:  # the system could otherwise assign a former port again
+            stack.enter_context(socket.create_server(node.address))
+        moved = [await members.open(name, discovery=seen) for name in "abc"]
     assert {node.address for node in moved}.isdisjoint(node.address for node in nodes)
     seen.found = peers_of(*moved)
     assert await written(moved[1], increment, "c") == 2
