@@ -173,7 +173,9 @@ async def test_members_rediscover_each_other_after_all_addresses_change(members:
     seen = FakeDiscovery()
     with ExitStack() as stack:
         for node in nodes:  # the system could otherwise assign a former port again
-            stack.enter_context(socket.create_server(node.address))
+            held = stack.enter_context(socket.socket())
+            held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            held.bind(node.address)
         moved = [await members.open(name, discovery=seen) for name in "abc"]
     assert {node.address for node in moved}.isdisjoint(node.address for node in nodes)
     seen.found = peers_of(*moved)
