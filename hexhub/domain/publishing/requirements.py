@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Mapping
-from itertools import chain
+from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
@@ -14,7 +13,7 @@ from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.rules import package_sources
 from hexhub.domain.rules.upstream_names import is_fork
 from hexhub.errors import Malformed
-from hexhub.formats.packages.version import without_suffix
+from hexhub.formats.packages.version import is_stable
 from hexhub.schema import PUBLIC, Package, Release, Requirement, StagedRelease
 
 
@@ -29,7 +28,8 @@ def resolve(view: View, repository: str, candidate: Candidate) -> Candidate:
         for name in candidate.unqualified_requirements - {candidate.name}
         if view.get(Package, repository, name) or view.count(StagedRelease, repository, name)
     }
-    originals = {e.package for e in candidate.requirements if _needs_original(view, repository, e)}
+    needed = (each for each in candidate.requirements if each.package in private)
+    originals = {each.package for each in needed if _needs_original(view, repository, each)}
     return assign(repository, candidate, private - originals)
 
 
@@ -43,8 +43,14 @@ def _needs_original(view: View, repository: str, needed: Requirement) -> bool:
         return False
     if package_sources.resolve(view, fork.name) is not package_sources.PackageSource.UPSTREAM:
         return False  # the hub withholds the upstream's package
-    versions = [each.version for each in view.scan(Release, repository, fork.name)]
-    return bool(versions) and all(each != without_suffix(each) for each in versions)
+    has_releases = any(view.scan(Release, repository, fork.name))
+    return has_releases and not any(map(is_stable, _list_versions(view, repository, fork.name)))
+
+
+def _list_versions(view: View, repository: str, name: str) -> Iterator[str]:
+    """Yield the published versions, and those that await approval."""
+    yield from (each.version for each in view.scan(Release, repository, name))
+    yield from (each.version for each in view.scan(StagedRelease, repository, name))
 
 
 def assign(repository: str, candidate: Candidate, names: Collection[str]) -> Candidate:
@@ -96,11 +102,7 @@ def find_unsatisfied(view: View, release: Release) -> str | None:
 
 
 def _is_satisfied(view: View, needed: Requirement) -> bool:
-    key = needed.repository, needed.package
-    versions = chain(
-        (each.version for each in view.scan(Release, *key)),
-        (each.version for each in view.scan(StagedRelease, *key)),
-    )
+    versions = _list_versions(view, needed.repository, needed.package)
     try:
         return any(resolver.satisfies(needed.requirement, each) for each in versions)
     except Malformed:  # an imported release's version

@@ -6,8 +6,10 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.repository.registry_values import Severity
-from hexhub.schema import Package, Release
+from hexhub.schema import Package, Release, StagedRelease
 from hexhub.services.repositories import fork_advisories
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
 from tests.hexhub.mirror.releases.outages import unavailable
@@ -200,3 +202,16 @@ async def test_rebar3_keeps_the_original_unless_it_requires_the_suffix(
     with world.node.hub.hub.store.view() as view:
         (stored,) = view.get(Release, "acme", "ledger", "1.0.0").requirements
     assert stored.repository == repository
+
+
+async def test_a_plain_version_that_awaits_approval_keeps_a_dependency_private(world):
+    hub = world.node.hub.hub
+    await fork(world, "1.3.0-rc.1")
+    rule = ("acme", "", {"approvals": 1}, hub.now())
+    await hub.store.transact(publishing_rules.change, OPERATOR, *rule)
+    library = package("ledger", requirements={"jason": Requirement("~> 1.3")})
+    for body in (package("jason", "1.3.0", "patched"), library):
+        await world.user.publish(body, repository="acme")
+    with hub.store.view() as view:
+        (stored,) = view.get(StagedRelease, "acme", "ledger", "1.0.0").release.requirements
+    assert stored.repository == "acme"
