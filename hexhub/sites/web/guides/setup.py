@@ -111,7 +111,9 @@ async def _create_key(call: Call, repository: str, owner: str | None) -> Generat
         hub.secret_hash(secret),
         call.now,
     )
-    project = form_text(call, "project").lower().rpartition("/")[2]
+    project = ""
+    if preset == key_presets.PROJECT:
+        project = api_key_forms.project_name(owner or repository, form_text(call, "project"))
     return GeneratedKey(key.name, secret, preset, key.revoke_at, not owner, project)
 
 
