@@ -307,11 +307,16 @@ async def test_every_member_copies_a_new_header_before_it_is_requested(world):
 
 async def test_a_lost_header_is_requested_again_in_the_background(world):
     node, issued = await world.start("hub"), world.upstream.issued[PINE]
+    await world.advance(days=2)  # a new release is revalidated every minute anyway
     await get(node, PINE)
-    await poll(node)
+    for _ in range(3):
+        await world.advance(minutes=2)
+        await poll(node)
+    count = len(issued)
+    await get(node, "/repo" + PINE)
     node.hub.hub.mirror.cache.freshness.headers.discard(PINE[1:])
     await world.advance(minutes=2)
-    await get(node, "/repo" + PINE)
+    assert len(issued) == count
     await poll(node)
     world.upstream.enter(Phase.OUTAGE)
-    assert (await header(node), len(issued)) == (issued[-1], 2)
+    assert (await header(node), len(issued)) == (issued[-1], count + 1)
