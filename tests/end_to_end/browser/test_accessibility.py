@@ -119,6 +119,7 @@ LOOKS = frozenset(
         "/dashboard/keys",
         "/packages/lantern?show=manage",
         "/orgs/acme/publishing",
+        "/orgs/acme/projects",
         "/orgs/acme/projects/shop",
         "/staged/acme/ledger/1.2.0",
         "/admin",
