@@ -1,5 +1,6 @@
 """A rolling upgrade from a release that relayed the key chain without verifying it."""
 
+import json
 from itertools import product
 
 import pytest
@@ -78,5 +79,7 @@ def test_the_dry_run_names_the_setting_for_a_proxy_without_the_lists(tmp_path, r
         assert node.stop() == 0
         node.root, node.environment = ROOT, node.environment | roots
         detected = node.command("serve", "--dry-run").partition("actions for")[0]
+        (finding,) = json.loads(node.command("serve", "--dry-run", "--json"))["findings"]
     assert "key_list_unavailable" in detected
     assert "HEXHUB_UPSTREAM_VERIFY=rsa" in detected
+    assert f"{finding['message']}: {finding['fix']}" in detected

@@ -205,6 +205,14 @@ def test_only_an_explicit_answer_makes_a_public_library_a_private_fork(world, la
     assert "/acme/native" in laptop.run(publish)
 
 
+def test_a_hub_without_a_cached_package_recognizes_a_public_library(world, laptop):
+    laptop.copy_profile("work")
+    laptop.add_project("native", "", "")
+    world.hubs[HUB].command("mirror", "evict", "--quota", "1", "--yes")
+    assert "native is a public package" in laptop.run(f"{SAVED} --no-install --yes")
+    assert "organization:" not in (laptop.directory / "mix.exs").read_text()
+
+
 def test_a_rebar3_organization_that_the_key_lacks_fails(laptop):
     laptop.copy_profile("work")
     replace_in(laptop.directory / "rebar.config", "[#", '[#{name => <<"hexpm:zeta">>}, #')
