@@ -21,15 +21,20 @@ def configs(repository: str, name: str, app: str, version: str) -> dict[str, obj
 
 
 def dependency_snippets(
-    release: Release, *, local: bool, gleam_git: str | None = None, below: str | None = None
+    release: Release,
+    *,
+    local: bool,
+    gleam_git: str | None = None,
+    below: str | None = None,
+    overrides: bool = False,
 ) -> list[tuple[str, str]]:
     """The dependency line for each build tool; the package's own tools come first.
 
-    Version ranges exclude `below` and everything above it.
+    Version ranges exclude `below` and everything above it. `overrides` is for a private fork.
     """
     name, app, version = release.package, release.app, release.version
     lines = [
-        ("mix.exs", mix(release.repository, name, app, version, below)),
+        ("mix.exs", mix(release.repository, name, app, version, below, overrides=overrides)),
         ("rebar.config", rebar(name, app, version)),
     ]
     # Gleam accepts only hex.pm's signature, and the erlang.mk line cannot name an organization.
@@ -46,20 +51,38 @@ def dependency_snippets(
     return sorted(lines, key=lambda line: line[0] != wanted)
 
 
-def mix(repository: str, name: str, app: str, version: str, below: str | None = None) -> str:
+def mix(
+    repository: str,
+    name: str,
+    app: str,
+    version: str,
+    below: str | None = None,
+    *,
+    overrides: bool = False,
+) -> str:
     """Return a mix.exs dependency, for a client with one named repository per organization."""
     where = "" if repository == PUBLIC else f', repo: "{repository}"'
-    return _mix(name, app, version, where, below)
+    return _mix(name, app, version, where, below, overrides=overrides)
 
 
-def mix_with_organization(release: Release, below: str | None = None) -> str:
+def mix_with_organization(release: Release, below: str | None, *, overrides: bool) -> str:
     """Return a mix.exs dependency, for a client on which this hub replaces hex.pm."""
     where = f', organization: "{release.repository}"'
-    return _mix(release.package, release.app, release.version, where, below)
+    return _mix(release.package, release.app, release.version, where, below, overrides=overrides)
 
 
-def _mix(name: str, app: str, version: str, where: str, below: str | None = None) -> str:
+def _mix(
+    name: str,
+    app: str,
+    version: str,
+    where: str,
+    below: str | None = None,
+    *,
+    overrides: bool = False,
+) -> str:
     other = f", hex: {_mix_atom(name)}" if app != name else ""
+    if overrides:
+        return f'{{{_mix_atom(app)}, "== {version}"{other}{where}, override: true}}'
     bound = f" and < {below.partition('+')[0]}" if below else ""
     return f'{{{_mix_atom(app)}, "{mix_requirement(version)}{bound}"{other}{where}}}'
 

@@ -66,10 +66,12 @@ class UpstreamLookup:
 
     `clash`: whether the upstream has the package name (`none`, `exists` or `unchecked`).
     `lacks`: the dependencies that the upstream does not have.
+    `replaces_original`: whether this fork would replace a different release in rebar3 projects.
     """
 
     clash: str = "none"
     lacks: frozenset[str] = frozenset()
+    replaces_original: bool = False
 
 
 NO_UPSTREAM = UpstreamLookup()
@@ -166,6 +168,15 @@ def _check_new_name(view: View, submission: Submission, package: Package | None)
         repository, name = submission.release.repository, submission.release.package
         validation.check({"name": validation.new_package_name(name, repository)})
         upstream_names.check_new(view, repository, name, submission.upstream.clash)
+
+
+def _check_fork_version(view: View, submission: Submission, _: Package | None) -> None:
+    if submission.upstream.replaces_original:
+        release = submission.release
+        suffixed = f"{release.version}-{release.repository.replace('_', '-')}.1"
+        problem = "is also a public release, and rebar3 builds that have locked it would fail"
+        advice = f"Add a suffix, as in {suffixed}, or give an unrelated package another version"
+        raise Invalid({"version": f"{problem}. {advice}"})
 
 
 def _check_not_private(view: View, submission: Submission, _: Package | None) -> None:
@@ -282,6 +293,7 @@ CHECKS: tuple[tuple[Callable[[View, Submission, Package | None], None], Action],
     (_check_not_private, Action.PUBLISH),
     (_check_client_limits, Action.PUBLISH),
     (_check_new_name, _NEW_TARBALL),
+    (_check_fork_version, Action.PUBLISH),
     (_check_not_reserved, _NEW_TARBALL | Action.RESTORE | Action.DOCS | Action.IMPORT_DOCS),
     # The dependencies of an imported release may be imported later, or never.
     (_check_dependencies, Action.PUBLISH | Action.APPROVE),

@@ -68,6 +68,19 @@ class HostedCopies:
             return checksum == release.outer_checksum
         return await self.are_copies(name, {release.version: release.outer_checksum or b""})
 
+    async def has_other_tarball(self, name: str, version: str, checksum: bytes) -> bool:
+        """Whether the upstream is known to have a version, and not provably with this tarball."""
+        with suppress(HubError):
+            if known := checksum_of(await self._cached_entry(name), version):
+                return known != checksum
+        listed = await self._listed(name, needs_lists=False)
+        if listed is None or version not in listed.versions:
+            return False
+        with suppress(HubError, TimeoutError):
+            async with asyncio.timeout(self._upstream.settings.wait_s):
+                return checksum_of(await self._entry(name), version) != checksum
+        return True
+
     async def is_newer(self, name: str, than: datetime) -> bool:
         """Whether the cached entry dates every upstream release after a time."""
         entry = await self._cached_entry(name)

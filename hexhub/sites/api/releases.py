@@ -17,6 +17,7 @@ from hexhub.domain.publishing import (
     admission,
     approvals,
     candidates,
+    forks,
     private_names,
     releases,
     requirements,
@@ -241,25 +242,30 @@ def _in_one_line(warnings: Sequence[str]) -> str:
 
 
 async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.UpstreamLookup:
-    """Check the upstream for a name conflict and for missing dependencies."""
+    """Check the upstream for a conflicting name or version, and for missing dependencies."""
     hub, mirror = call.hub, call.hub.mirror
     if mirror is None:
         return admission.NO_UPSTREAM
     with hub.store.view() as view:
         new = view.get(Package, repository(call), candidate.name) is None
+        may_replace = forks.may_replace_original(view, repository(call), candidate)
         dependency_names = {
             requirement.package
             for requirement in candidate.requirements
             if requirement.repository == PUBLIC
             and view.get(Package, PUBLIC, requirement.package) is None
         }
-    if not new and not dependency_names:
+    if not (new or dependency_names or may_replace):
         return admission.NO_UPSTREAM
     return admission.UpstreamLookup(
         await mirror.names.check_collision(candidate.name) if new else "none",
         await mirror.names.missing_names(dependency_names)
         if hub.dependency_check == "upstream"
         else frozenset(),
+        may_replace
+        and await mirror.names.hosted_copies.has_other_tarball(
+            candidate.name, candidate.version, candidate.outer_checksum
+        ),
     )
 
 

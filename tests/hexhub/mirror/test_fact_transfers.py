@@ -62,7 +62,7 @@ class Model:
 
     async def publish(self, name):
         for version in VERSIONS:
-            body = package(name.removeprefix("acme/"), version, "private")
+            body = package(name.removeprefix("acme/"), version, "private", build_tools=["mix"])
             assert (await self.users[self.source].publish(body, repository="acme")).status == 201
             self.published.append((name, version))
 

@@ -15,7 +15,7 @@ COPY_LOCK = mix_lock({"acme/oak": "1.0.0"})
 @pytest.fixture
 async def world(tmp_path):
     async with open_world(tmp_path) as world:
-        world.upstream.publish("oak", "1.0.0")
+        world.upstream.publish("oak", "1.0.0", body=package("oak", build_tools=["mix"]))
         yield world
 
 
@@ -47,7 +47,7 @@ async def publish_copy(world, node, is_identical=True):
     await node.hub.organization("acme", mara)
     await node("package", "allow", "acme/oak")
     original = world.upstream.files["/tarballs/oak-1.0.0.tar"]
-    body = original if is_identical else package("oak", description="A fork")
+    body = original if is_identical else package("oak", description="A fork", build_tools=["mix"])
     assert (await mara.publish(body, repository="acme")).status == 201
     return mara
 

@@ -8,6 +8,7 @@ from functools import cache
 from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import packages, pins, registry, resolver
 from hexhub.domain.catalog.snippets import dependency_snippets
+from hexhub.domain.publishing import forks
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.http.call import Call
 from hexhub.hub import Hub
@@ -54,4 +55,8 @@ async def install_snippets(
     local, below = not available.mirrored, available.upper_bound(release)
     uses_git = local and "gleam" in release.build_tools
     entries = await gleam_dependencies(call, release) if uses_git else None
-    return dependency_snippets(release, local=local, gleam_git=entries, below=below)
+    with call.hub.store.view() as view:
+        overrides = forks.needs_override(view, release)
+    return dependency_snippets(
+        release, local=local, gleam_git=entries, below=below, overrides=overrides
+    )

@@ -12,6 +12,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages, release_meta, snippets
 from hexhub.domain.core.typed_names import abbreviate
+from hexhub.domain.publishing import forks
 from hexhub.errors import NotFound, Unreachable
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -119,12 +120,13 @@ async def render_page(
     tab = tab if tab in TABS else "readme"
     with call.hub.store.view() as view:
         values = _shared_context(view, call, found, release, available)
+        overrides = forks.needs_override(view, release)
     values["meta"] = await _release_meta(call, found, release)
     indexed = call.hub.search.docs.indexed.get((repository, name))
     values["is_search_partial"] = indexed is not None and indexed.is_partial
     values["install"] = await git_releases.install_snippets(call, release, available)
     if values["install"] and repository != PUBLIC and not available.mirrored:
-        line = snippets.mix_with_organization(release, values["upper_bound"])
+        line = snippets.mix_with_organization(release, values["upper_bound"], overrides=overrides)
         values["install"].append(("mix.exs (organization:)", line))
     values["docs"], values["docs_version"] = _docs_link(call, found, release)
     values["blocked_dependencies"] = await blocked_dependencies.find(call, release)

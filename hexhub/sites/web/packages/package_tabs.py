@@ -21,7 +21,7 @@ from hexhub.domain.catalog import (
 from hexhub.domain.core import audit, provenance
 from hexhub.domain.publishing import import_history, reviewers, secret_scans
 from hexhub.domain.publishing.releases import REASONS
-from hexhub.domain.rules import package_sources
+from hexhub.domain.rules import package_sources, upstream_names
 from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.errors import NotFound
 from hexhub.formats.packages.version import sort_key
@@ -192,7 +192,10 @@ async def _files(
 async def _advisories(
     call: Call, found: visibility.VisiblePackage, release: Release, _: Values
 ) -> Values:
-    return {}
+    if not found.ours or release.repository == PUBLIC:
+        return {"may_inherit": False}
+    with call.hub.store.view() as view:
+        return {"may_inherit": upstream_names.is_fork(view, found.package) is not False}
 
 
 async def _activity(

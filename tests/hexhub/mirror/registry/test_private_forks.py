@@ -1,6 +1,8 @@
 """A private fork inherits the original's advisories in the gate."""
 
+import html
 import json
+import re
 from datetime import timedelta
 
 import pytest
@@ -11,11 +13,14 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.repository.registry_values import Severity
 from hexhub.schema import Package, Release, StagedRelease
 from hexhub.services.repositories import fork_advisories
+from tests.hexhub.browser import Browser
 from tests.hexhub.mirror.release_checks import add_rules, gate, open_world
 from tests.hexhub.mirror.releases.outages import unavailable
 from tests.hexhub.packages import Requirement, package
 from tests.support.advisories import record
 from tests.support.locks import mix_lock
+
+PASSWORD = "a long enough password"
 
 
 @pytest.fixture
@@ -29,14 +34,15 @@ async def world(tmp_path):
         world.node = await world.start(
             "hub", upstream_retry_attempts="0", dependency_check="upstream"
         )
-        world.user = await world.node.hub.user("mara")
+        world.user = await world.node.hub.user("mara", password=PASSWORD)
         await world.node.hub.organization("acme", world.user)
         yield world
 
 
 async def publish(world, name, *versions):
     for version in versions:
-        done = await world.user.publish(package(name, version, "patched"), repository="acme")
+        body = package(name, version, "patched", build_tools=["mix"])
+        done = await world.user.publish(body, repository="acme")
         assert done.status == 201, done.body
 
 
@@ -215,3 +221,87 @@ async def test_a_plain_version_that_awaits_approval_keeps_a_dependency_private(w
     with hub.store.view() as view:
         (stored,) = view.get(StagedRelease, "acme", "ledger", "1.0.0").release.requirements
     assert stored.repository == "acme"
+
+
+async def publish_erlang(world, version):
+    body = package("jason", version, "patched", build_tools=["rebar3"])
+    return await world.user.publish(body, repository="acme")
+
+
+async def test_a_fork_for_rebar3_cannot_take_a_version_of_its_original(world):
+    await fork(world)
+    for version in ("1.0.0", "1.1.0"):
+        refused = await publish_erlang(world, version)
+        assert refused.status == 422
+        assert f"Add a suffix, as in {version}-acme.1" in refused.value["errors"]["version"]
+        assert (await publish_erlang(world, f"{version}-acme.1")).status == 201
+
+
+async def test_the_cached_lists_protect_the_original_during_an_outage(world):
+    await fork(world)
+    assert (await publish_erlang(world, "1.0.0-acme.1")).status == 201
+    world.upstream.outage = unavailable
+    await world.advance(minutes=5)
+    assert (await publish_erlang(world, "1.1.0")).status == 422
+    assert (await publish_erlang(world, "1.1.0-acme.1")).status == 201
+
+
+async def test_a_package_with_a_plain_version_continues_with_any_version(world):
+    await fork(world)
+    for version in ("0.1.0", "1.0.0"):
+        assert (await publish_erlang(world, version)).status == 201
+
+
+async def test_a_withheld_original_reserves_no_version(world):
+    assert (await world.node("package", "allow", "acme/jason", "--wins", "own")).code == 0
+    for version in ("1.0.0-rc.1", "1.0.0"):
+        assert (await publish_erlang(world, version)).status == 201
+
+
+async def test_a_later_upstream_namesake_reserves_no_version(world):
+    await publish(world, "ledger", "1.0.0-rc.1")
+    world.upstream.publish("ledger", "1.0.0", age=timedelta(0))
+    await world.advance(days=2)
+    await world.node.hub.hub.mirror.names.check_names()
+    assert (await world.node("package", "allow", "acme/ledger", "--wins", "upstream")).code == 0
+    body = package("ledger", "1.0.0", "ours", build_tools=["rebar3"])
+    assert (await world.user.publish(body, repository="acme")).status == 201
+
+
+@pytest.mark.parametrize("is_cached", [True, False])
+async def test_an_identical_copy_keeps_its_version(world, is_cached):
+    copy = package("ranch", "1.0.0", build_tools=["rebar3"])
+    world.upstream.publish("ranch", "1.0.0", body=copy)
+    if is_cached:
+        assert (await world.user.get("/repo/packages/ranch")).status == 200
+    assert (await world.node("package", "allow", "acme/ranch")).code == 0
+    assert (await world.user.publish(copy, repository="acme")).status == 201
+
+
+async def read_page(world, path):
+    browser = Browser(world.node.hub)
+    await browser.sign_in("mara", PASSWORD)
+    page = await browser.get(f"/packages/acme/{path}")
+    assert page.status == 200
+    return html.unescape(re.sub("<[^>]*>", "", page.text))
+
+
+async def test_the_page_of_a_suffixed_fork_offers_an_override(world):
+    await fork(world, "1.0.0-acme.1", "1.2.0")
+    await publish(world, "ledger", "1.0.0-rc.1")
+    text = await read_page(world, "jason/1.0.0-acme.1")
+    for option in ("repo", "organization"):
+        assert f'{{:jason, "== 1.0.0-acme.1", {option}: "acme", override: true}}' in text
+    for path in ("jason/1.2.0", "ledger/1.0.0-rc.1"):
+        assert "override" not in await read_page(world, path)
+
+
+@pytest.mark.parametrize("has_marker", [True, False])
+async def test_the_page_of_a_fork_never_reports_that_it_has_no_advisories(world, has_marker):
+    await fork(world, "1.0.0")
+    await publish(world, "ledger", "1.0.0")
+    if not has_marker:
+        await store_without_marker(world, "jason")
+    for name, is_fork in (("jason", True), ("ledger", False)):
+        text = await read_page(world, f"{name}?show=advisories")
+        assert ("inherits" in text, "No known security" in text) == (is_fork, not is_fork)

@@ -159,7 +159,8 @@ class Model:
         if name not in self.forked and not (self.upstream.stale or self.upstream.statuses):
             wins = await name_changes.default_winner(hub, "acme", name)
             await hub.store.transact(upstream_names.allow, OPERATOR, "acme", name, wins, hub.now())
-            assert (await self.user.publish(package(name), repository="acme")).status == 201
+            fork = package(name, build_tools=["mix"])
+            assert (await self.user.publish(fork, repository="acme")).status == 201
             self.forked.add(name)
 
     async def evict(self):
