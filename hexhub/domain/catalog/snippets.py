@@ -10,11 +10,13 @@ from hexhub.schema import PUBLIC, Release
 PLAIN_ATOM = re.compile(r"[a-z][A-Za-z0-9_]*")
 
 
-def configs(repository: str, name: str, app: str, version: str) -> dict[str, object]:
+def configs(
+    repository: str, name: str, app: str, version: str, *, overrides: bool = False
+) -> dict[str, object]:
     """Return the `configs` of an API response: `mix.exs`, `rebar.config` and `erlang.mk`."""
     where = "" if repository == PUBLIC else f', organization: "{repository}"'
     return {
-        "mix.exs": _mix(name, app, version, where),
+        "mix.exs": _mix(name, app, version, where, overrides=overrides),
         "rebar.config": rebar(name, app, version),
         "erlang.mk": erlang_mk(name, version),
     }

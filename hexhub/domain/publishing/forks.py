@@ -6,48 +6,32 @@ first. Only a version suffix, which clients skip unless it is required, separate
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable
 
 from cluster import View
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.rules import package_sources, upstream_names
-from hexhub.domain.rules.package_sources import PackageSource
 from hexhub.formats.packages.version import is_stable
-from hexhub.schema import PUBLIC, AllowedName, Package, Release, StagedRelease
+from hexhub.schema import PUBLIC, Package, Release
 
 REBAR_TOOLS = frozenset({"rebar3", "rebar"})
 
 
-def list_versions(view: View, repository: str, name: str) -> Iterator[str]:
-    """Yield the published versions, and those that await approval."""
-    yield from (each.version for each in view.scan(Release, repository, name))
-    yield from (each.version for each in view.scan(StagedRelease, repository, name))
+def may_replace_original(
+    view: View, repository: str, candidate: Candidate, paths: Iterable[str]
+) -> bool:
+    """Whether rebar3 projects would receive this release instead of the upstream's same version."""
+    exceptions = package_sources.claims(view, candidate.name).exceptions
+    is_original_served = "upstream" in exceptions.values()
+    return repository != PUBLIC and is_original_served and _is_erlang(candidate, paths)
 
 
-def leaves_original_in_use(view: View, repository: str, name: str) -> bool:
-    """Whether a name is that of a fork, and a requirement without a suffix selects its original.
-
-    A package with a plain version may be an unrelated namesake, whose next release is still to come.
-    """
-    package = view.get(Package, repository, name)
-    if package is None:
-        allowed = view.get(AllowedName, name, repository)
-        is_served_original = allowed is not None and allowed.wins == "upstream"
-    else:
-        is_served_original = (
-            upstream_names.is_fork(view, package) is True
-            and package_sources.resolve(view, name) is PackageSource.UPSTREAM
-        )
-    return is_served_original and not any(map(is_stable, list_versions(view, repository, name)))
-
-
-def may_replace_original(view: View, repository: str, candidate: Candidate) -> bool:
-    """Whether rebar3 projects would receive this release instead of the original's same version."""
+def _is_erlang(candidate: Candidate, paths: Iterable[str]) -> bool:
+    """mix omits `rebar.config` by default, and then lists only itself as the build tool."""
+    extensions = {path.rpartition("/")[2].partition(".")[2] for path in paths}
+    has_only_erlang = "erl" in extensions and "ex" not in extensions
     return (
-        repository != PUBLIC
-        and not REBAR_TOOLS.isdisjoint(candidate.build_tools)
-        and view.get(Release, repository, candidate.name, candidate.version) is None
-        and leaves_original_in_use(view, repository, candidate.name)
+        bool(REBAR_TOOLS & {*candidate.build_tools}) or "app.src" in extensions or has_only_erlang
     )
 
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
 from cluster import View
 from hexhub.domain.catalog import resolver
-from hexhub.domain.publishing import forks
 from hexhub.domain.publishing.candidates import Candidate
+from hexhub.domain.rules import package_sources
+from hexhub.domain.rules.upstream_names import is_fork
 from hexhub.errors import Malformed
+from hexhub.formats.packages.version import is_stable
 from hexhub.schema import PUBLIC, Package, Release, Requirement, StagedRelease
 
 
@@ -32,11 +34,23 @@ def resolve(view: View, repository: str, candidate: Candidate) -> Candidate:
 
 
 def _needs_original(view: View, repository: str, needed: Requirement) -> bool:
-    """Whether the client built with a fork's original: it skips a suffix that is not required."""
-    name = needed.package
-    is_published = any(view.scan(Release, repository, name))
-    is_plain = "-" not in needed.requirement
-    return is_published and is_plain and forks.leaves_original_in_use(view, repository, name)
+    """Whether the client built with a fork's original: it skips a suffix that is not required.
+
+    A package with a plain version may be an unrelated namesake, whose next release is still to come.
+    """
+    fork = view.get(Package, repository, needed.package)
+    if fork is None or not is_fork(view, fork) or "-" in needed.requirement:
+        return False
+    if package_sources.resolve(view, fork.name) is not package_sources.PackageSource.UPSTREAM:
+        return False  # the hub withholds the upstream's package
+    has_releases = any(view.scan(Release, repository, fork.name))
+    return has_releases and not any(map(is_stable, _list_versions(view, repository, fork.name)))
+
+
+def _list_versions(view: View, repository: str, name: str) -> Iterator[str]:
+    """Yield the published versions, and those that await approval."""
+    yield from (each.version for each in view.scan(Release, repository, name))
+    yield from (each.version for each in view.scan(StagedRelease, repository, name))
 
 
 def assign(repository: str, candidate: Candidate, names: Collection[str]) -> Candidate:
@@ -88,7 +102,7 @@ def find_unsatisfied(view: View, release: Release) -> str | None:
 
 
 def _is_satisfied(view: View, needed: Requirement) -> bool:
-    versions = forks.list_versions(view, needed.repository, needed.package)
+    versions = _list_versions(view, needed.repository, needed.package)
     try:
         return any(resolver.satisfies(needed.requirement, each) for each in versions)
     except Malformed:  # an imported release's version

@@ -187,7 +187,7 @@ async def _publish(
             replaces,
             hub.admission_settings,
             call.now,
-            await _look_up_upstream(call, candidate),
+            await _look_up_upstream(call, candidate, read),
         )
         published = await hub.store.transact_after(
             storing.store, approvals.publish, *arguments, search=storing.search, owner=owner
@@ -241,14 +241,17 @@ def _in_one_line(warnings: Sequence[str]) -> str:
     return "; ".join([*warnings[:WARNINGS_SHOWN], *([f"and {more} more"] if more > 0 else [])])
 
 
-async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.UpstreamLookup:
+async def _look_up_upstream(
+    call: Call, candidate: Candidate, read: Tarball
+) -> admission.UpstreamLookup:
     """Check the upstream for a conflicting name or version, and for missing dependencies."""
     hub, mirror = call.hub, call.hub.mirror
     if mirror is None:
         return admission.NO_UPSTREAM
     with hub.store.view() as view:
         new = view.get(Package, repository(call), candidate.name) is None
-        may_replace = forks.may_replace_original(view, repository(call), candidate)
+        paths = (each.path for each in read.files)
+        may_replace = forks.may_replace_original(view, repository(call), candidate, paths)
         dependency_names = {
             requirement.package
             for requirement in candidate.requirements

@@ -12,7 +12,7 @@ from hexhub.domain.accounts.viewers import Viewer
 from hexhub.domain.catalog import advisories, declared_sources, owners, packages, snippets
 from hexhub.domain.core import provenance
 from hexhub.domain.core.actors import Actor
-from hexhub.domain.publishing import import_history
+from hexhub.domain.publishing import forks, import_history
 from hexhub.domain.rules import policies
 from hexhub.hub import Hub
 from hexhub.schema import (
@@ -212,9 +212,7 @@ def _package(
         "updated_at": package.updated_at,
         "latest_version": releases[0].version if releases else None,
         "latest_stable_version": stable.version if stable else None,
-        "configs": snippets.configs(repository, name, app or name, latest.version)
-        if latest
-        else {},
+        "configs": _configs(view, latest, app or name) if latest else {},
         "meta": {
             "description": meta.description,
             "licenses": list(meta.licenses),
@@ -240,6 +238,13 @@ def _package(
     }
 
 
+def _configs(view: View, release: Release, app: str) -> Object:
+    overrides = forks.needs_override(view, release)
+    return snippets.configs(
+        release.repository, release.package, app, release.version, overrides=overrides
+    )
+
+
 def release_published(hub: Hub, view: View, release: Release) -> Object:
     """Render a release for the publish response."""
     base = f"{package_html_url(hub, release.repository, release.package)}"
@@ -259,9 +264,7 @@ def release_published(hub: Hub, view: View, release: Release) -> Object:
         "requirements": {
             requirement.package: _requirement(requirement) for requirement in release.requirements
         },
-        "configs": snippets.configs(
-            release.repository, release.package, release.app, release.version
-        ),
+        "configs": _configs(view, release, release.app),
         "meta": _release_meta(release),
         "downloads": None,
         "publisher": _who_minimal(hub, view, publisher) if publisher else None,

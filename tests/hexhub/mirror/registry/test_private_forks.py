@@ -19,6 +19,7 @@ from tests.hexhub.mirror.releases.outages import unavailable
 from tests.hexhub.packages import Requirement, package
 from tests.support.advisories import record
 from tests.support.locks import mix_lock
+from tests.support.packages import tarball
 
 PASSWORD = "a long enough password"
 
@@ -246,10 +247,24 @@ async def test_the_cached_lists_protect_the_original_during_an_outage(world):
     assert (await publish_erlang(world, "1.1.0-acme.1")).status == 201
 
 
-async def test_a_package_with_a_plain_version_continues_with_any_version(world):
+async def test_a_plain_version_does_not_end_the_check(world):
     await fork(world)
-    for version in ("0.1.0", "1.0.0"):
-        assert (await publish_erlang(world, version)).status == 201
+    for version, status in (("0.1.0", 201), ("1.0.0", 422), ("1.0.1", 201)):
+        assert (await publish_erlang(world, version)).status == status
+
+
+@pytest.mark.parametrize(
+    ("paths", "status"),
+    [
+        ("src/jason.erl", 422),
+        ("src/jason.app.src lib/jason.ex", 422),
+        ("src/jason_parser.erl lib/jason.ex", 201),
+    ],
+)
+async def test_an_erlang_fork_is_recognized_if_mix_publishes_it(world, paths, status):
+    await fork(world)
+    body = tarball("jason", "1.0.0", dict.fromkeys(("mix.exs", *paths.split()), b"patched"))
+    assert (await world.user.publish(body, repository="acme")).status == status
 
 
 async def test_a_withheld_original_reserves_no_version(world):
@@ -263,19 +278,22 @@ async def test_a_later_upstream_namesake_reserves_no_version(world):
     world.upstream.publish("ledger", "1.0.0", age=timedelta(0))
     await world.advance(days=2)
     await world.node.hub.hub.mirror.names.check_names()
-    assert (await world.node("package", "allow", "acme/ledger", "--wins", "upstream")).code == 0
+    assert (await world.node("package", "allow", "acme/ledger")).code == 0
     body = package("ledger", "1.0.0", "ours", build_tools=["rebar3"])
     assert (await world.user.publish(body, repository="acme")).status == 201
 
 
 @pytest.mark.parametrize("is_cached", [True, False])
-async def test_an_identical_copy_keeps_its_version(world, is_cached):
+async def test_an_identical_copy_keeps_its_version_but_cannot_be_modified(world, is_cached):
     copy = package("ranch", "1.0.0", build_tools=["rebar3"])
     world.upstream.publish("ranch", "1.0.0", body=copy)
     if is_cached:
         assert (await world.user.get("/repo/packages/ranch")).status == 200
     assert (await world.node("package", "allow", "acme/ranch")).code == 0
     assert (await world.user.publish(copy, repository="acme")).status == 201
+    patched = package("ranch", "1.0.0", "patched", build_tools=["rebar3"])
+    refused = await world.user.post("/api/repos/acme/publish?replace=true", data=patched)
+    assert "Add a suffix" in refused.value["errors"]["version"]
 
 
 async def read_page(world, path):
@@ -292,6 +310,8 @@ async def test_the_page_of_a_suffixed_fork_offers_an_override(world):
     text = await read_page(world, "jason/1.0.0-acme.1")
     for option in ("repo", "organization"):
         assert f'{{:jason, "== 1.0.0-acme.1", {option}: "acme", override: true}}' in text
+    shown = await world.user.get("/api/repos/acme/packages/jason/releases/1.0.0-acme.1")
+    assert shown.value["configs"]["mix.exs"] in text
     for path in ("jason/1.2.0", "ledger/1.0.0-rc.1"):
         assert "override" not in await read_page(world, path)
 
