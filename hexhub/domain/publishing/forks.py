@@ -21,8 +21,10 @@ def may_replace_original(
     view: View, repository: str, candidate: Candidate, paths: Iterable[str]
 ) -> bool:
     """Whether rebar3 projects would receive this release instead of the upstream's same version."""
-    exceptions = package_sources.claims(view, candidate.name).exceptions
-    is_original_served = "upstream" in exceptions.values()
+    claims = package_sources.claims(view, candidate.name)
+    # Any unclaimed name has the upstream as its source, but is withheld once it is published.
+    is_claimed = bool(claims.packages) or "upstream" in claims.exceptions.values()
+    is_original_served = is_claimed and claims.source is package_sources.PackageSource.UPSTREAM
     return repository != PUBLIC and is_original_served and _is_erlang(candidate, paths)
 
 

@@ -267,6 +267,16 @@ async def test_an_erlang_fork_is_recognized_if_mix_publishes_it(world, paths, st
     assert (await world.user.publish(body, repository="acme")).status == status
 
 
+async def test_a_package_that_yields_its_name_is_checked_without_an_exception(world):
+    world.upstream.outage = unavailable
+    assert (await publish_erlang(world, "0.1.0")).status == 201
+    world.upstream.outage = None
+    await world.advance(minutes=10)
+    await world.node.hub.hub.mirror.names.check_names()
+    assert (await world.user.get("/repo/tarballs/jason-1.0.0.tar")).status == 200
+    assert (await publish_erlang(world, "1.0.0")).status == 422
+
+
 async def test_a_withheld_original_reserves_no_version(world):
     assert (await world.node("package", "allow", "acme/jason", "--wins", "own")).code == 0
     for version in ("1.0.0-rc.1", "1.0.0"):
