@@ -27,12 +27,16 @@ pytestmark = pytest.mark.long
 
 PROGRAM = installation()[0].partition("/opt/hexhub/bin/hexhub")[0]
 """The installation commands up to and including `pip install`."""
+STEPS = {
+    releases.VERSIONS[each]: each for each in releases.ALL[releases.ALL.index(releases.V0_11_0) :]
+}
+"""From 0.12.0, a node shares a cluster only with the previous release."""
 
 
 @pytest.fixture(scope="module")
 def ring_page(shared, tmp_path_factory):
-    """Put 0.6.0 into `ring` and the last release into `previous`. Return 0.6.0's expansion."""
-    for name, release in (("ring", releases.V0_6_0), ("previous", releases.PREVIOUS)):
+    """Put 0.6.0 into `ring` and each step into a folder of its version. Return 0.6.0's expansion."""
+    for name, release in {"ring": releases.V0_6_0, **STEPS}.items():
         source, folder = tmp_path_factory.mktemp(name) / "source", shared / name
         shutil.copytree(releases.check_out(release), source)
         pip = [sys.executable, "-m", "pip", "-q", "wheel", "--no-deps", "--no-build-isolation"]
@@ -73,8 +77,8 @@ def test_a_ring_is_upgraded_and_then_converted_to_host_names(ring_page, machines
     )
     with client.load("backup"):
         first.run(back_up)
-    # A node shares a cluster only with the previous release.
-    for folder, version in (("previous", releases.PREVIOUS_VERSION), (".", __version__)):
+    for version in (*STEPS, __version__):
+        folder = version if version in STEPS else "."
         with client.load(f"upgrade to {version}"):
             for machine in reversed(machines):
                 machine.run(f"cd {folder}\n{upgrade.replace(__version__, version)}{wait}")
