@@ -65,11 +65,13 @@ class Lab:
         for name in ("acme", "zeta"):
             node.create_organization(name, admin="mara")
         for prefix in LANGUAGES:
-            node.command("package", "allow", f"acme/{prefix}_forked")
+            node.command("package", "allow", f"acme/{prefix}_forked", "--wins", "own")
             node.command("rules", "deny", f"{prefix}_blocked")
         for name, origin in ORIGINS.items():
             for body in packages(name, origin) if origin in ("hexpm", "acme", "zeta") else ():
                 node.must_publish(body, publisher, None if origin == "hexpm" else origin)
+        for prefix in LANGUAGES:  # only now, or the hub refuses the original's version
+            node.command("package", "allow", f"acme/{prefix}_forked", "--wins", "upstream")
         url = stack.enter_context(vendor.build().serve())
         node.command(
             "upstream", "add", "oban", url, "--org", "zeta", "--fingerprint", vendor.fingerprint
