@@ -208,7 +208,9 @@ def test_only_an_explicit_answer_makes_a_public_library_a_private_fork(world, la
 def test_a_hub_without_a_cached_package_recognizes_a_public_library(world, laptop):
     laptop.copy_profile("work")
     laptop.add_project("native", "", "")
-    world.hubs[HUB].command("mirror", "evict", "--quota", "1", "--yes")
+    hub, key = world.hubs[HUB], world.key()
+    while samples := hub.request("GET", "/setup/profile", key=key).json()["sample_packages"]:
+        hub.command("mirror", "evict", samples[0], "--yes")
     assert "native is a public package" in laptop.run(f"{SAVED} --no-install --yes")
     assert "organization:" not in (laptop.directory / "mix.exs").read_text()
 

@@ -279,7 +279,7 @@ async def test_a_package_that_yields_its_name_is_checked_without_an_exception(wo
 
 async def test_a_withheld_original_reserves_no_version(world):
     assert (await world.node("package", "allow", "acme/jason", "--wins", "own")).code == 0
-    for version in ("1.0.0-rc.1", "1.0.0"):
+    for version in ("1.0.0", "1.1.0"):  # the first one creates the package
         assert (await publish_erlang(world, version)).status == 201
 
 
@@ -332,6 +332,7 @@ async def test_the_page_of_a_fork_never_reports_that_it_has_no_advisories(world,
     await publish(world, "ledger", "1.0.0")
     if not has_marker:
         await store_without_marker(world, "jason")
+        assert (await world.node("package", "disallow", "acme/jason")).code == 0  # now undecided
     for name, is_fork in (("jason", True), ("ledger", False)):
         text = await read_page(world, f"{name}?show=advisories")
         assert ("inherits" in text, "No known security" in text) == (is_fork, not is_fork)
