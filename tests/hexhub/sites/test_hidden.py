@@ -41,8 +41,9 @@ Work = list[tuple[str, ...]]
 
 
 @pytest.fixture
-def work(monkeypatch: pytest.MonkeyPatch) -> Work:
-    """Everything dear that was done since it was last cleared, in order, without what it was about."""
+def work(hub: TestHub, monkeypatch: pytest.MonkeyPatch) -> Work:
+    """The hub's expensive operations in order, including those of its background tasks."""
+    hub.clock.stop()  # so that no periodic task starts during a request
     done: Work = []
 
     def noted(owner: type, name: str) -> None:
@@ -81,6 +82,7 @@ async def test_a_hidden_organization_costs_what_an_unknown_one_costs(
     vera = await hub.user("vera")
     await hub.organization("coast", vera)
     strangers = (vera, await hub.key("coast", "api", "repositories", organization=True), hub.nobody)
+    await hub.run_until_idle()  # indexing the docs reads their archive
 
     for method, path in PATHS:
         for person in strangers:
@@ -103,6 +105,7 @@ async def test_a_hidden_package_costs_what_an_unknown_one_costs(
     await hub.organization("forest", mara)
     assert (await mara.publish(package("acorn"), repository="forest")).status == 201
     vera = await hub.user("vera")
+    await hub.run_until_idle()
 
     for person in (vera, hub.nobody):
         for path in ("/api/packages/{}", "/api/repos/forest/packages/{}", "/packages/{}"):
@@ -120,6 +123,7 @@ async def test_publishing_into_a_hidden_repository_costs_what_an_unknown_one_cos
     await hub.organization("forest", mara)
     assert (await mara.publish(package("acorn"), repository="forest")).status == 201
     vera = await hub.user("vera")
+    await hub.run_until_idle()
 
     for name in ("acorn", "beech"):
         tried = []
