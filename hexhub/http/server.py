@@ -27,6 +27,11 @@ from hexhub.http.response_cache.socket_io import HEAD_S, KEEPALIVE_S, STALL_S
 
 HEADER_SIZE_MAX = 32 * 1024
 """Per header. SSO proxies set domain-wide cookies that together exceed 8 KB."""
+READ_BUFFER_SIZE = 16 * 1024
+"""A connection stops reading at twice this size, until its handler takes the data.
+
+One read returns up to 256 KB. With aiohttp's default, each waiting upload would hold three reads.
+"""
 IDLE_MIN_S = 1.0
 """A connection that is idle for less may have a request on its way."""
 
@@ -401,6 +406,7 @@ class HttpServer(Server):
             auto_decompress=False,
             keepalive_timeout=KEEPALIVE_S,
             max_field_size=HEADER_SIZE_MAX,
+            read_bufsize=READ_BUFFER_SIZE,
             access_log=None,
             logger=QUIET,
         )

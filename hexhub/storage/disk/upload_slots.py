@@ -17,7 +17,7 @@ UPLOADS_MAX = 96
 UPLOADS_PER_SENDER_MAX = 32
 """The limit per sender, so that one slow client cannot block all others."""
 WAITING_PER_SENDER_MAX = 200
-"""A waiting upload holds its connection's buffers, which are about as large as a body's."""
+"""A waiting upload holds its connection's read buffer of about 250 KB."""
 WAIT_S = 120
 
 

@@ -392,6 +392,26 @@ async def test_an_aborted_upload_leaves_no_spool_file(hub: TestHub, mara: Person
     await eventually(lambda: _spooled(hub) == [])
 
 
+async def test_a_waiting_upload_holds_one_read_and_is_then_published(hub, mara, monkeypatch):
+    requests, turn, stream = [], asyncio.Event(), bodies.stream
+
+    async def stream_later(request):
+        requests.append(request)
+        await turn.wait()
+        async for chunk in stream(request):
+            yield chunk
+
+    monkeypatch.setattr(bodies, "stream", stream_later)
+    body = tarball("beech", "1.0.0", {"mix.exs": b"# mix", "data": random.Random(1).randbytes(MIB)})
+    publishing = asyncio.create_task(mara.publish(body))
+    await eventually(lambda: requests and not requests[0].transport.is_reading())
+    held = requests[0].content.total_bytes
+    turn.set()
+
+    assert (await publishing).status == 201
+    assert held < 300_000
+
+
 @pytest.mark.parametrize("pause_s", [0.0, 0.02], ids=["at once", "while it is read"])
 async def test_a_malformed_chunk_is_400(hub: TestHub, mara: Person, pause_s: float) -> None:
     async with wire(hub.url) as connection:
