@@ -17,7 +17,7 @@ import msgspec
 
 from hexhub.domain.rules import release_facts
 from hexhub.domain.rules.known_package import EntryEvidence, State
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unreachable
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
 from hexhub.formats.repository import key_chain, registry as wire, resource_path
 from hexhub.formats.repository.key_chain import ChainError, Check
 from hexhub.formats.repository.registry_values import Contradiction
@@ -129,6 +129,15 @@ class CacheImport:
                 if error.check is not Check.KEY_LIST_ROLLBACK and not is_older:
                     raise
             await chain.save()
+
+    async def commit(self) -> None:
+        """Replicate everything imported so far, which an offline hub cannot download again.
+
+        Raises ClusterError, Unavailable.
+        """
+        await self._files.facts.store.flush()
+        if not await self._index.flush():
+            raise Unavailable("the cluster cannot write; run hexhub doctor, then import again")
 
     async def _admit(
         self, path: str, policy: CachePolicy, fetched: Fetched, waivers: Waivers

@@ -10,7 +10,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.derived import time_slices
 from hexhub.domain.operations import mirror_transfers
-from hexhub.errors import Invalid, Malformed, Unavailable
+from hexhub.errors import Invalid, Malformed
 from hexhub.formats.repository import transfer_batch
 from hexhub.http import bodies
 from hexhub.http.call import Call
@@ -198,9 +198,7 @@ async def import_batch(
         raise Invalid({"body": str(error)}) from None
     mirror.imported.batch_at = mirror.now()
     results = await mirror.imports.add_batch(files, allow_rsa=allow_rsa, trust_tls=trust_tls)
-    await mirror.facts.flush()
-    if not await mirror.flush():
-        raise Unavailable("the cluster cannot write; run hexhub doctor, then import again")
+    await mirror.imports.commit()
     counts = Counter(each.status for each in results)
     if not counts["failed"]:
         await call.hub.store.transact(mirror_transfers.record_batch, id, int(number))

@@ -147,7 +147,7 @@ async def import_file(
         if not superseded:
             raise
         result = FileResult(path, "superseded", "it does not match this hub's newer checksums")
-    await mirror.facts.flush()
+    await mirror.imports.commit()
     return result.as_json()
 
 
@@ -223,7 +223,7 @@ async def import_removal(call: Call, *, name: str, version: str, at: str) -> obj
         raise Invalid({"name": "is not a package name"})
     if not await mirror.imports.add_removal(name, version, removed_at):
         return FileResult(path, "superseded", "it is listed again").as_json()
-    await mirror.facts.flush()
+    await mirror.imports.commit()
     return FileResult(path, "removed", "the upstream removed it").as_json()
 
 

@@ -11,16 +11,19 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 
+from cluster import NoQuorum
 from hexhub.cli.mirroring import bundle, bundle_export
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import Unavailable
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import registry as wire
+from hexhub.schema import CachedFile
 from tests.hexhub import faults, hubs
 from tests.hexhub.cli.checked_commands import succeed
 from tests.hexhub.cli.commands import Node, operated
@@ -123,6 +126,31 @@ async def test_export_is_current_and_an_older_one_erases_nothing(world):
     await succeed(inside, "import", await world.export(outside))
     assert statuses(await succeed(inside, "import", older))["packages/oak"] == "superseded"
     assert await findings(inside, "oak") == ["retired"]
+
+
+async def test_an_import_commits_every_file_before_it_ends(world):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak")
+    inside.hub.clock.stop()  # so that the cache index writes nothing in the background
+    imported = statuses(await succeed(inside, "import", await world.export(outside)))
+    assert "tarballs/oak-1.0.0.tar" in imported
+    with inside.hub.hub.store.view() as view:
+        assert {row.path for row in view.scan(CachedFile)} == imported.keys()
+
+
+async def test_an_import_fails_if_the_cluster_cannot_record_its_files(world, monkeypatch):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak")
+    file = await world.export(outside)
+    with monkeypatch.context() as patch:
+        patch.setattr(inside.hub.hub.mirror.index, "_write_rows", AsyncMock(side_effect=NoQuorum))
+        done = await inside("mirror", "import", file)
+    assert done.code != 0
+    assert "the cluster cannot write" in done.out + done.err
+    await succeed(inside, "import", file)
+    assert await offered(inside, "oak") == ["1.0.0"]
 
 
 async def test_export_and_import_report_stale_files(world):
