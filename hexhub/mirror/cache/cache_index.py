@@ -414,6 +414,10 @@ class CacheIndex:
             if use is not None and row is not None and row.read_ahead_at is not None:
                 await self._store.transact(cached_files.record_uses, [use])
 
+    async def commit_pending(self) -> None:
+        """Write the pending rows, without waiting for later downloads. Raises ClusterError."""
+        await self.commit(tuple(self._waiting))
+
     async def _write_pending(self) -> bool:
         """Write pending rows. On a cluster error, keep them pending and return False."""
         while self._has_pending():  # also picks up rows added during a write

@@ -15,6 +15,7 @@ from functools import partial
 
 import msgspec
 
+from cluster import ClusterError
 from hexhub.domain.rules import release_facts
 from hexhub.domain.rules.known_package import EntryEvidence, State
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
@@ -136,8 +137,11 @@ class CacheImport:
         Raises ClusterError, Unavailable.
         """
         await self._files.facts.store.flush()
-        if not await self._index.flush():
-            raise Unavailable("the cluster cannot write; run hexhub doctor, then import again")
+        try:
+            await self._index.commit_pending()
+        except ClusterError as error:
+            advice = "run hexhub doctor, then import again"
+            raise Unavailable(f"the cluster cannot write; {advice}") from error
 
     async def _admit(
         self, path: str, policy: CachePolicy, fetched: Fetched, waivers: Waivers

@@ -153,6 +153,24 @@ async def test_an_import_fails_if_the_cluster_cannot_record_its_files(world, mon
     assert await offered(inside, "oak") == ["1.0.0"]
 
 
+async def test_an_import_does_not_wait_for_later_downloads(world, monkeypatch):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub()
+    await succeed(outside, "add", "oak")
+    index, downloads = inside.hub.hub.mirror.index, itertools.count()
+    write_rows = index._write_rows
+
+    async def write_during_a_download(batch):
+        await write_rows(batch)
+        if (number := next(downloads)) < 100:
+            index.drop(f"tarballs/elm-1.0.{number}.tar")
+
+    inside.hub.clock.stop()
+    monkeypatch.setattr(index, "_write_rows", write_during_a_download)
+    imported = statuses(await succeed(inside, "import", await world.export(outside)))
+    assert next(downloads) == len(imported)
+
+
 async def test_export_and_import_report_stale_files(world):
     await world.publish("oak")
     outside, file = await world.hub(), str(world.folder / "stale.tar")
