@@ -139,6 +139,20 @@ async def test_an_import_commits_every_file_before_it_ends(world):
         assert {row.path for row in view.scan(CachedFile)} == imported.keys()
 
 
+async def test_an_imported_removal_commits_the_mark_on_its_tarball(world):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak")
+    await succeed(inside, "import", await world.export(outside))
+    admin = await inside.hub.user("root", admin=True, permissions=("admin",))
+    inside.hub.clock.stop()
+    at = (outside.hub.clock.now() + timedelta(days=1)).isoformat()
+    removal = {"name": "oak", "version": "1.0.0", "at": at}
+    assert (await admin.post("/api/admin/mirror/removed", removal)).status == 200
+    with inside.hub.hub.store.view() as view:
+        assert view.get(CachedFile, "tarballs/oak-1.0.0.tar").removed_at is not None
+
+
 async def test_an_import_fails_if_the_cluster_cannot_record_its_files(world, monkeypatch):
     await world.publish("oak")
     outside, inside = await world.hub(), await world.hub(offline=True)

@@ -10,6 +10,7 @@ from hexhub.domain.operations import mirror_transfers
 from hexhub.formats.crypto import signing_key
 from hexhub.formats.repository import transfer_batch
 from hexhub.formats.repository.registry import Severity
+from hexhub.schema import CachedFile
 from tests.hexhub.mirror.complete.fills import FILES, RELEASES, configure, filled, follow, offered
 from tests.hexhub.mirror.read_ahead import walks
 from tests.hexhub.mirror.read_ahead.walks import mirror_of, output, request
@@ -61,6 +62,14 @@ async def test_an_offline_hub_serves_the_whole_mirror(world, node, offline):
     assert not filled(offline)  # backups omit only those
     await world.advance(days=10)
     assert "10 days old" in (await offline("mirror", "stats")).out
+
+
+async def test_an_import_commits_every_batch_before_it_ends(world, node, offline):
+    file = await export(world, node, "full.tar")
+    offline.hub.clock.stop()  # so that the cache index writes nothing in the background
+    await output(offline, "import", file)
+    with offline.hub.hub.store.view() as view:
+        assert {row.path for row in view.scan(CachedFile)} >= batch_paths(file) != set()
 
 
 async def test_a_later_transfer_has_only_the_changes(world, node, offline):
