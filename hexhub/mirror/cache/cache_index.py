@@ -102,6 +102,11 @@ class CacheIndex:
         return len(self._waiting)
 
     @property
+    def has_pending_evictions(self) -> bool:
+        """Whether the table still lists a file that this node has dropped."""
+        return any(each.row is None for each in self._waiting.values())
+
+    @property
     def unstored_bytes(self) -> int:
         """The size of the files that are served from memory until they are stored."""
         return sum(row.size for row, _ in self._arriving.values())

@@ -263,7 +263,7 @@ async def evict(
             await mirror.eviction.evict_path(path)
         else:
             await mirror.eviction.evict_in_batches(rows, for_quota=package is None and not removed)
-        await mirror.flush()
+        await mirror.eviction.commit()
         await mirror.prefetched.unmark(prefetched)
     return value
 

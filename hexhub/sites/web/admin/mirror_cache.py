@@ -302,7 +302,7 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str], origin: audit.Origi
             files, size = files + len(rows), size + sum(row.size for row in rows)
             progress.step(len(batch))
             await asyncio.sleep(0)
-        await mirror.flush()
+        await mirror.eviction.commit()
         return f"{pluralize(files, 'file')} removed from the cache. {_describe_return(mirror)}"
 
     return work
@@ -361,7 +361,7 @@ async def evict_version(call: Call) -> StreamResponse:
     if not all(row.removed_at for row in rows):
         _confirm_eviction(call, mirror, f"{name} {version}")
     mirror.eviction.evict(rows)
-    await mirror.flush()
+    await mirror.eviction.commit()
     await mirror.prefetched.unmark(paths)
     about = {"about": f"{name} {version}"}
     await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)

@@ -1,13 +1,18 @@
-"""Evicting files that cannot be fetched again needs a confirmation."""
+"""An eviction needs a confirmation if it is irreversible, and succeeds only once it is recorded."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
+from msgspec import structs
 
+from cluster import DiskFull, NoQuorum
 from hexhub.cli.framework import deleting
+from hexhub.schema import CachedFile, Job
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import serving
 from tests.hexhub.mirrors import mirroring
+from tests.support.polling import eventually
 
 pytestmark = pytest.mark.extended
 
@@ -75,3 +80,48 @@ async def test_a_connected_hub_does_not_ask(node, browser):
     for path in ("/admin/cached-packages", "/admin/cached-packages/oak"):
         assert "The complete mirror downloads removed files again" in (await browser.get(path)).text
     assert (await node("mirror", "evict", "oak")).code == 0
+
+
+def is_recorded(node):
+    with node.hub.hub.store.view() as view:
+        return view.get(CachedFile, TARBALL) is not None
+
+
+def refuse_index_writes(node, patch):
+    patch.setattr(node.hub.hub.mirror.index, "_write_rows", AsyncMock(side_effect=NoQuorum))
+
+
+@pytest.mark.parametrize("selection", [["oak"], ["--path", TARBALL], ["--quota", "0"]])
+async def test_the_command_fails_if_the_cluster_cannot_record_it(node, monkeypatch, selection):
+    refuse_index_writes(node, monkeypatch)
+    done = await node("mirror", "evict", *selection)
+    assert (done.code != 0, "the cluster cannot write" in done.err) == (True, True)
+    assert is_recorded(node)
+
+
+async def test_the_pages_fail_if_the_cluster_cannot_record_it(node, browser, monkeypatch):
+    def job():
+        with node.hub.hub.store.view() as view:
+            return next(view.scan(Job))
+
+    refuse_index_writes(node, monkeypatch)
+    page = await browser.send("/admin/cached-packages/oak", "/admin/cached-packages/oak/forget")
+    assert (page.status, "the cluster cannot write" in page.text) == (503, True)
+    await browser.send("/admin/cached-packages/oak", "/admin/cached-packages/evict")
+    await eventually(lambda: job().state != "running")
+    assert (job().state, is_recorded(node)) == ("failed", True)
+
+
+async def test_an_eviction_succeeds_while_a_full_disk_refuses_other_rows(node, monkeypatch):
+    index = node.hub.hub.mirror.index
+    write_rows = index._write_rows
+
+    async def write_only_evictions(batch):
+        if any(each.row for each in batch.values()):
+            raise DiskFull
+        await write_rows(batch)
+
+    monkeypatch.setattr(index, "_write_rows", write_only_evictions)
+    index.put(structs.replace(index.get(TARBALL), path="tarballs/elm-1.0.0.tar"))
+    assert (await node("mirror", "evict", "oak")).code == 0
+    assert (is_recorded(node), index.backlog) == (False, 1)
