@@ -32,7 +32,6 @@ HEADROOM_RETRY = timedelta(hours=1)
 """A search that finds too little reads every archive's row."""
 EVICTED_MAX = 1000
 """Evictions between two flushes. The index buffers a limited number, and discards the oldest."""
-INCOMPLETE = "the eviction is incomplete, because the cluster cannot write: run it again"
 
 Rank: TypeAlias = tuple[int, bool, datetime, str, bool]
 """A file's `_tier`, whether it is prefetched, its last use, its path, and whether it is a group."""
@@ -155,13 +154,18 @@ class Eviction:
 
     async def _require_buffer_space(self) -> None:
         if self._index.backlog >= EVICTED_MAX and not await self._index.flush():
-            raise Unavailable(INCOMPLETE)
+            raise Unavailable(
+                "the eviction is incomplete, because the cluster cannot write: run it again"
+            )
 
     async def commit(self) -> None:
         """Replicate the evictions so far, which a restart would undo. Raises Unavailable."""
         # On a full disk, the flush writes the evictions, and fails only for other rows.
         if not await self._index.flush() and self._index.has_pending_evictions:
-            raise Unavailable(INCOMPLETE)
+            raise Unavailable(
+                "the cluster cannot write; run hexhub doctor. This node retries the eviction, "
+                "so repeat it only if the files are still cached afterwards"
+            )
 
     def has_facts(self, path: str) -> bool:
         """Whether a path is the registry entry of a package with stored facts."""

@@ -233,6 +233,8 @@ async def evict(
     `removed` selects only the releases that the upstream removed, of one package or of all.
     """
     mirror, package = _select_package(call, package)
+    if not dry_run:
+        await mirror.eviction.commit()  # or a repeat would find no files, and look complete
     prefetched: list[str] = []
     if removed:
         if path is not None or quota is not None:

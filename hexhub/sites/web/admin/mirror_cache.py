@@ -360,10 +360,11 @@ async def evict_version(call: Call) -> StreamResponse:
         raise targets.Outdated(is_deleted=True)
     if not all(row.removed_at for row in rows):
         _confirm_eviction(call, mirror, f"{name} {version}")
+    # The event comes first, because a full disk refuses it, but accepts the eviction.
+    about = {"about": f"{name} {version}"}
+    await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)
     mirror.eviction.evict(rows)
     await mirror.eviction.commit()
     await mirror.prefetched.unmark(paths)
-    about = {"about": f"{name} {version}"}
-    await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)
     left = mirror.cached.of_package(name)
     return pages.redirect(f"/admin/cached-packages/{name}" if left else "/admin/cached-packages")

@@ -1,13 +1,14 @@
 """An eviction needs a confirmation if it is irreversible, and succeeds only once it is recorded."""
 
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec import structs
 
 from cluster import DiskFull, NoQuorum
 from hexhub.cli.framework import deleting
+from hexhub.domain.core import audit
 from hexhub.schema import CachedFile, Job
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import serving
@@ -94,8 +95,9 @@ def refuse_index_writes(node, patch):
 @pytest.mark.parametrize("selection", [["oak"], ["--path", TARBALL], ["--quota", "0"]])
 async def test_the_command_fails_if_the_cluster_cannot_record_it(node, monkeypatch, selection):
     refuse_index_writes(node, monkeypatch)
-    done = await node("mirror", "evict", *selection)
-    assert (done.code != 0, "the cluster cannot write" in done.err) == (True, True)
+    for _ in range(2):  # the repeat finds no file, although the table still has it
+        done = await node("mirror", "evict", *selection)
+        assert (done.code, "the cluster cannot write" in done.err) == (6, True)
     assert is_recorded(node)
 
 
@@ -110,6 +112,12 @@ async def test_the_pages_fail_if_the_cluster_cannot_record_it(node, browser, mon
     await browser.send("/admin/cached-packages/oak", "/admin/cached-packages/evict")
     await eventually(lambda: job().state != "running")
     assert (job().state, is_recorded(node)) == ("failed", True)
+
+
+async def test_the_page_evicts_nothing_without_an_audit_event(node, browser, monkeypatch):
+    monkeypatch.setattr(audit, "record", Mock(side_effect=DiskFull))
+    page = await browser.send("/admin/cached-packages/oak", "/admin/cached-packages/oak/forget")
+    assert (page.status, is_cached(node), is_recorded(node)) == (503, True, True)
 
 
 async def test_an_eviction_succeeds_while_a_full_disk_refuses_other_rows(node, monkeypatch):
