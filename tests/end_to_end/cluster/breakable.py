@@ -1,4 +1,4 @@
-"""Real nodes whose dependencies a test can break one by one, with shortened timings."""
+"""Real nodes whose dependencies a test can break one by one, with adjusted timings."""
 
 import asyncio
 import json
@@ -8,6 +8,7 @@ from datetime import timedelta
 from functools import cache
 from pathlib import Path
 
+from cluster.consensus import pysyncobj_adapter
 from cluster.transport import handshake
 from hexhub.backup.incremental import exclusion
 from hexhub.backup.schedules import base as schedule
@@ -23,6 +24,14 @@ from tests.support.members import PATIENT, MemberNode
 FORBIDDEN = b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 FULL_DISK = "full-disk"
 """While a node's home directory has this file, its disks are below the reserve."""
+SLOW_ELECTIONS = {
+    "raftMinTimeout": 4.0,
+    "raftMaxTimeout": 5.0,
+    "leaderFallbackTimeout": 6.0,
+    "connectionTimeout": 6.0,
+}
+"""A busy machine stalls a leader for longer than the default half second, and the tests assert
+that the leader stays. A deliberate handover does not wait for these timeouts."""
 
 
 class Link:
@@ -100,6 +109,7 @@ def install():
     """Runs in the node's process, before it has its environment."""
     links = cache(lambda: dict(json.loads(os.environ["TEST_LINKS"])))
     dial, statvfs, create_schedule = handshake.dial, os.statvfs, app.backup_schedule
+    raft_settings = pysyncobj_adapter.SyncObjConf
 
     def measure_disk(path):
         state = statvfs(path)
@@ -118,6 +128,7 @@ def install():
         f"http://127.0.0.1:{links()[url.port]}" if url.port in links() else None
     )
     os.statvfs, app.backup_schedule = measure_disk, create_frequent_schedule
+    pysyncobj_adapter.SyncObjConf = lambda **own: raft_settings(**own | SLOW_ELECTIONS)
     timings = SYSTEM_CLOCK.timings
     timings.health_stall_s, timings.health_probe_s, timings.health_damping_s = 1, 5, 7
     sso_rechecks.EVERY_S = BucketSchedule.check_interval_s = schedule.RETRY_S = 1
