@@ -131,5 +131,5 @@ def test_clients_with_a_cached_upstream_release_see_its_block(tmp_path, reposito
             fetch("The hub blocks pine 1.1.0 (Malware)", is_blocked=True)
         if route:  # for a relayed entry, mix would repeat its request after the 503
             origin.close()
-            node.command("mirror", "evict", "pine", "--upstream", repository)
+            node.command("mirror", "evict", "pine", "--upstream", repository, "--yes")
             fetch("a deny rule may block its cached versions", is_blocked=True)

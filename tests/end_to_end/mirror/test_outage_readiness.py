@@ -63,7 +63,7 @@ def test_ready_projects_install_without_the_upstream(tmp_path):
             name for name, each in locks["shop"][0].items() if each != locks["edge"][0][name]
         )
         version = locks["shop"][0][name]
-        third.command("mirror", "evict", "--path", f"tarballs/{name}-{version}.tar")
+        third.command("mirror", "evict", "--path", f"tarballs/{name}-{version}.tar", "--yes")
         until(lambda: "Not ready for an outage" in page(f"{PROJECTS}/shop"), "the eviction")
         assert f'<td class="break">{name} {version}</td>' in page(f"{PROJECTS}/shop")
         until(lambda: "Not ready for an outage: 1 of 2" in page("/projects"), "the list")
