@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import json
 import os
+import re
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from datetime import timedelta
@@ -287,8 +288,11 @@ async def test_only_a_slow_read_becomes_a_job(pair, monkeypatch):
     quick = await pair("storage", "stats", key=pair.read_key)
     assert "storage stats" not in (await pair("job", "list")).out
     make_reads_slow(pair, monkeypatch)
-    assert await pair("storage", "stats", key=pair.read_key) == quick
-    assert await pair("job", "attach", (await pair.newest_job())["id"], key=pair.read_key) == quick
+    slow = await pair("storage", "stats", key=pair.read_key)
+    assert (slow.code, slow.err) == (quick.code, quick.err)
+    sizes = re.compile(r"\d{4,}")  # the data directory can grow between the reads
+    assert sizes.sub("N", slow.out) == sizes.sub("N", quick.out)
+    assert await pair("job", "attach", (await pair.newest_job())["id"], key=pair.read_key) == slow
 
 
 async def test_jobs_are_limited_and_compaction_cannot_be_stopped(pair, compaction, monkeypatch):
