@@ -160,6 +160,8 @@ class Eviction:
 
     async def commit(self) -> None:
         """Replicate the evictions so far, which a restart would undo. Raises Unavailable."""
+        if not self._index.has_pending_evictions:
+            return  # a flush would wait for unrelated downloads
         # On a full disk, the flush writes the evictions, and fails only for other rows.
         if not await self._index.flush() and self._index.has_pending_evictions:
             raise Unavailable(

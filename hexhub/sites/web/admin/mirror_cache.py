@@ -206,6 +206,7 @@ async def evict(call: Call) -> StreamResponse:
     if names:
         cached = await totals_by_package(call.hub)
         if not (names := [name for name in names if name in cached]):
+            await mirror.eviction.commit()  # an earlier attempt may have failed to record it
             raise targets.Outdated(is_deleted=True)
     count = pluralize(len(names), "package")
     if "names" not in call.body and (len(names) > 1 or (names and "all" in call.body)):
@@ -296,13 +297,13 @@ def eviction_job(hub: Hub, mirror: Mirror, names: list[str], origin: audit.Origi
                 params = {"about": pluralize(len(batch), "package"), "packages": batch}
                 await hub.store.transact(audit.record, origin, "mirror.evict", params, hub.now())
             await mirror.eviction.evict_in_batches(rows)
+            await mirror.eviction.commit()
             await mirror.prefetched.unmark(
                 [path for name in batch for path in await mirror.prefetched.paths(name)]
             )
             files, size = files + len(rows), size + sum(row.size for row in rows)
             progress.step(len(batch))
             await asyncio.sleep(0)
-        await mirror.eviction.commit()
         return f"{pluralize(files, 'file')} removed from the cache. {_describe_return(mirror)}"
 
     return work
@@ -357,6 +358,7 @@ async def evict_version(call: Call) -> StreamResponse:
     paths = {f"tarballs/{name}-{version}.tar", f"docs/{name}-{version}.tar.gz"}
     rows = [row for row in mirror.cached.of_package(name) if row.path in paths]
     if not rows:
+        await mirror.eviction.commit()  # an earlier attempt may have failed to record it
         raise targets.Outdated(is_deleted=True)
     if not all(row.removed_at for row in rows):
         _confirm_eviction(call, mirror, f"{name} {version}")

@@ -106,12 +106,31 @@ async def test_the_pages_fail_if_the_cluster_cannot_record_it(node, browser, mon
         with node.hub.hub.store.view() as view:
             return next(view.scan(Job))
 
+    prefetched = node.hub.hub.mirror.prefetched
+    await prefetched.commit([TARBALL])
     refuse_index_writes(node, monkeypatch)
     page = await browser.send("/admin/cached-packages/oak", "/admin/cached-packages/oak/forget")
     assert (page.status, "the cluster cannot write" in page.text) == (503, True)
     await browser.send("/admin/cached-packages/oak", "/admin/cached-packages/evict")
     await eventually(lambda: job().state != "running")
-    assert (job().state, is_recorded(node)) == ("failed", True)
+    assert (job().state, is_recorded(node), await prefetched.paths()) == ("failed", True, [TARBALL])
+
+
+@pytest.mark.parametrize("action", ["oak/forget", "evict"])
+async def test_a_repeated_form_fails_until_it_is_recorded(node, browser, monkeypatch, action):
+    page = await browser.open("/admin/cached-packages/oak")
+    refuse_index_writes(node, monkeypatch)
+    await node("mirror", "evict", "oak")
+    repeated = await browser.submit(page, f"/admin/cached-packages/{action}")
+    assert (repeated.status, "the cluster cannot write" in repeated.text) == (503, True)
+
+
+async def test_an_eviction_waits_for_no_download_once_it_is_recorded(node, monkeypatch):
+    mirror = node.hub.hub.mirror
+    assert (await node("mirror", "evict", "oak")).code == 0
+    monkeypatch.setattr(mirror.index, "wait_until_all_stored", wait := AsyncMock())
+    await mirror.eviction.commit()
+    wait.assert_not_awaited()
 
 
 async def test_the_page_evicts_nothing_without_an_audit_event(node, browser, monkeypatch):
