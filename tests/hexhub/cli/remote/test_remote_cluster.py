@@ -1,10 +1,10 @@
 """Remote commands against two members: `--node`, forwarded bodies, jobs and lost connections."""
 
 import asyncio
+import functools
 import hashlib
 import json
 import os
-import re
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from datetime import timedelta
@@ -34,6 +34,7 @@ from hexhub.sites.operator import remote_execution
 from hexhub.sites.operator.framework import command_jobs
 from hexhub.sites.operator.framework.specs import spec_of
 from hexhub.sites.operator.maintenance import scheduled_backups
+from hexhub.storage.disk import data_directory
 from scripts import route_index
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub
@@ -284,15 +285,14 @@ def make_reads_slow(pair, monkeypatch):
 
 
 async def test_only_a_slow_read_becomes_a_job(pair, monkeypatch):
+    # A background write can grow the database between the reads.
+    monkeypatch.setattr(data_directory, "measure", functools.cache(data_directory.measure))
     set_timing(pair, monkeypatch, "inline_read_s", 60)
     quick = await pair("storage", "stats", key=pair.read_key)
     assert "storage stats" not in (await pair("job", "list")).out
     make_reads_slow(pair, monkeypatch)
-    slow = await pair("storage", "stats", key=pair.read_key)
-    assert (slow.code, slow.err) == (quick.code, quick.err)
-    sizes = re.compile(r"\d{4,}")  # the data directory can grow between the reads
-    assert sizes.sub("N", slow.out) == sizes.sub("N", quick.out)
-    assert await pair("job", "attach", (await pair.newest_job())["id"], key=pair.read_key) == slow
+    assert await pair("storage", "stats", key=pair.read_key) == quick
+    assert await pair("job", "attach", (await pair.newest_job())["id"], key=pair.read_key) == quick
 
 
 async def test_jobs_are_limited_and_compaction_cannot_be_stopped(pair, compaction, monkeypatch):
