@@ -83,16 +83,21 @@ class Versions:
             if raft.has_wire(member) and self.rejection_reason(self.hellos[member]):
                 raft.call(partial(raft.drop_wire, member))
 
-    async def upgrade(self, raft: Raft, state: State, absent_seconds: Mapping[str, float]) -> None:
+    async def upgrade(
+        self, raft: Raft, state: State, members: frozenset[str], absent_seconds: Mapping[str, float]
+    ) -> None:
         """On the leader, raise the entry version and schema number once all members support them.
 
-        Absent replicas do not count. They are rejected until they are upgraded.
+        Absent replicas do not count. They are rejected until they are upgraded. Nothing is raised
+        unless the cluster still has the `members` for which the caller decided to upgrade.
         """
         own, store = self._own(), self._store
         newest = log_entries.automatic_version(own.words)
         if not raft.ready or (state.entry_version >= newest and is_current(state, store.schema)):
             return
         async with self.lock:
+            if raft.members != members:  # a removal can hold the lock first
+                return
             required = raft.others | {
                 member
                 for member in raft.replicas

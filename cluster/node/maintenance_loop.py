@@ -79,7 +79,7 @@ class MaintenanceLoop:
             if raft.quorum and raft.leading:
                 self._expire_replicas(raft, now)
                 if now >= upgrade_at:
-                    await self._raise_versions(raft, state)
+                    await self._raise_versions(raft, state, members)
             self._network.versions.disconnect_outdated(raft)
             if self._node.drained and raft.ready:
                 await yield_leadership(self._node, self._network)
@@ -98,8 +98,8 @@ class MaintenanceLoop:
                 lost_since = now
                 await self._removal_check.run(raft)
 
-    async def _raise_versions(self, raft: Raft, state: State) -> None:
-        await self._network.versions.upgrade(raft, state, self._expiry.absent_seconds)
+    async def _raise_versions(self, raft: Raft, state: State, members: frozenset[str]) -> None:
+        await self._network.versions.upgrade(raft, state, members, self._expiry.absent_seconds)
 
     def _is_healthy(self, raft: Raft) -> bool:
         return (

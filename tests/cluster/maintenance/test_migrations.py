@@ -320,7 +320,8 @@ async def test_the_entry_version_rises_after_every_member_supports_it(
         await written(nodes[at], put, PersonWas(name=name))
     await nodes[0].transfer("a")
     await eventually(lambda: nodes[0].raft.ready and len(nodes[0]._versions.hellos) == 2)
-    await nodes[0]._maintenance._raise_versions(nodes[0].raft, nodes[0]._rows)
+    leader = nodes[0]
+    await leader._maintenance._raise_versions(leader.raft, leader._rows, leader.raft.members)
     assert [node.store.entry_version for node in nodes] == [1, 1, 1], "c does not read them"
     older.remove("c")
     nodes[2] = await members.reopen("c", schema=first, bind=nodes[2].address)

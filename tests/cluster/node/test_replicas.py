@@ -13,6 +13,7 @@ from cluster import NoLeader, NotJoined, Schema, SchemaTooNew
 from cluster.consensus import contact, snapshots
 from cluster.consensus.replica_feed import ReplicaFeed
 from cluster.membership import roles, versions
+from cluster.membership.membership import Membership
 from cluster.node import maintenance_loop
 from cluster.storage import log_entries
 from tests.cluster.members import FakeDiscovery, get, known, peers_of, written
@@ -350,7 +351,7 @@ async def test_only_a_running_replica_postpones_a_migration(members, monkeypatch
     r = await add_replica(members, a, schema=old)
     a = await members.reopen("a", schema=new, bind=a.address)
     await eventually(lambda: a.members()[1].reachable)
-    await a._maintenance._raise_versions(a.raft, a._rows)
+    await a._maintenance._raise_versions(a.raft, a._rows, a.raft.members)
     assert a.store.schema_number == 1
     monkeypatch.setattr(versions, "REPLICA_GRACE_SECONDS", 0.1)
     await r.close()
@@ -363,7 +364,14 @@ async def test_only_a_running_replica_postpones_a_migration(members, monkeypatch
 
 
 @pytest.mark.release
-async def test_a_migration_waits_for_the_handover_of_the_last_older_member(members, monkeypatch):
+@pytest.mark.parametrize("is_upgrade_queued", [False, True])
+async def test_a_migration_waits_for_the_handover_of_the_last_older_member(
+    members, monkeypatch, is_upgrade_queued
+):
+    async def change_before_an_upgrade(*arguments, change=Membership._change):
+        await eventually(lambda: a._versions.lock._waiters)
+        return await change(*arguments)
+
     async def wait_for_maintenance():
         with patch.object(a._maintenance, "_expire_replicas") as step:
             await eventually(lambda: step.call_count >= 3)
@@ -376,6 +384,8 @@ async def test_a_migration_waits_for_the_handover_of_the_last_older_member(membe
     a = await members.reopen("a", schema=new, bind=a.address)
     await members.leader(a, r)
     monkeypatch.setattr(maintenance_loop, "DEPARTURE_SECONDS", 3600)
+    if is_upgrade_queued:
+        monkeypatch.setattr(Membership, "_change", change_before_an_upgrade)
     await r.leave()
     await wait_for_maintenance()
     assert a.store.schema_number == 1
