@@ -321,6 +321,7 @@ async def test_the_entry_version_rises_after_every_member_supports_it(
     await nodes[0].transfer("a")
     await eventually(lambda: nodes[0].raft.ready and len(nodes[0]._versions.hellos) == 2)
     leader = nodes[0]
+    await written(leader, put, PersonWas(name="d"))  # a rejected proposal would hide a wrong raise
     await leader._maintenance._raise_versions(leader.raft, leader._rows, leader.raft.members)
     assert [node.store.entry_version for node in nodes] == [1, 1, 1], "c does not read them"
     older.remove("c")
